@@ -1,7 +1,7 @@
 """Measures the delay of a live producer beside a consumer that reads old records from a slow disk, and without it.
 
     python -m tests.bench.backfill
-    python -m tests.bench.backfill --tls --durability replicated --release 0.10.0
+    python -m tests.bench.backfill --tls --durability replicated --release 0.11.0
 
 The producer sends 200 records a second, and a delay lasts from the instant at which a record is due until it is
 acknowledged. The consumer runs in another process. It reads its topic again and again, and drops it from the page cache

@@ -5,16 +5,20 @@ turns, so the trials of two sides in the same turn form a *pair*. Each *run* sta
 value for a cell: the median of its trials. For a ratio, that is the median of the ratios within its pairs of trials.
 
 Invariant: a cell has the median of the runs' values, and in brackets the lowest and the highest of them. The trials of
-one run use the same JVM and follow each other closely, so their range would be too narrow.
+one run use the same JVM and follow each other closely, so their range would be too narrow. A run in which Kafka was not
+fit for a comparison (`versus/fairness.py`) gives neither a figure of Kafka nor a ratio to it.
 """
 
 from collections.abc import Callable, Iterator
 from statistics import median
 from typing import NamedTuple
 
+from tests.bench.suite.clients import LIBRARIES
+from tests.bench.suite.trials import TESTS
 from tests.bench.table import figure, markdown
 from tests.bench.versus.builds import RELEASE
-from tests.bench.versus.published import COMPILED, LAST_RELEASE, Result
+from tests.bench.versus.fairness import objection
+from tests.bench.versus.published import COMPILED, LAST_RELEASE, SUITE, Result
 
 Run = dict[str, Result]
 """The result of each load in one run."""
@@ -50,6 +54,17 @@ class Row(NamedTuple):
         pairs = (zip(self.values(run, side), self.values(run, baseline), strict=True) for run in runs)
         return [median(own / other for own, other in of_run) for of_run in pairs]
 
+    def cell(self, runs: list[Run], side: str, baseline: str = "") -> str:
+        """Return the figure of a side or, with a `baseline`, its ratio to that. A range needs two fair runs."""
+        judged = baseline or side
+        objections = [objection(judged, run[self.load].trials[self.key].get(judged, ())) for run in runs]
+        fair = [run for run, why_not in zip(runs, objections, strict=True) if not why_not]
+        if len(fair) < min(2, len(runs)):
+            return next(filter(None, objections))
+        if baseline:
+            return _cell(self.ratios(fair, side, baseline), "{:.2f}".format)
+        return _cell(self.medians(fair, side), _three_digits)
+
 
 def _rate_and_time(title: str, key: str, rate: str = "per_s") -> dict[str, Row]:
     return {f"{title}: records/s": Row(key, rate), f"{title}: µs for a record": Row(key, "cpu_us")}
@@ -74,12 +89,7 @@ than a release changes it."""
 START = {"start, ms": Row("start", "took_ms"), "idle memory, MB": Row("start", "memory_mb")}
 TABLES = {
     "Start and memory": START,
-    "Three nodes as in production": {
-        "records/s that reach the consumers": Row("full", "records_per_s"),
-        "µs for a record": Row("full", "cpu_us"),
-        "median delay, ms": Row("full", "p50_ms"),
-    }
-    | _delays("at 5,000 records a second", "steady"),
+    "Three nodes at a steady rate": _delays("5,000 records a second", "steady"),
     "Small traffic": {
         "µs for a record": Row("fixed", "cpu_us"),
         "median delay, ms": Row("fixed", "p50_ms"),
@@ -102,7 +112,7 @@ TABLES = {
     },
 }
 """The rows of each table of absolute figures, by the heading of its section. Its columns are the measured `SIDES`,
-`COMPILED_COLUMN` and `RELEASE_COLUMN`. The load `full` runs at full speed, and `steady` and `fixed` at fixed rates."""
+`COMPILED_COLUMN` and `RELEASE_COLUMN`. The loads `steady` and `fixed` run at fixed rates."""
 UNPUBLISHED = ("Beside Apache Kafka", "Many clients")
 """These tables are only printed, because the page has their ratios."""
 
@@ -114,7 +124,6 @@ RATIO_COLUMNS = {
     "`sync`, compiled / Kafka": (COMPILED, "kafka"),
 }
 RATIO_ROWS = {
-    "three nodes as in production": Row("full", "records_per_s"),
     "producing records of 100 bytes": Row("produce 100b", "per_s"),
     "producing records of 1 kB": Row("produce 1k", "per_s"),
     "the same with `batch.size=500000` and `linger.ms=10`": Row("produce large-batches", "per_s"),
@@ -125,24 +134,53 @@ RATIO_ROWS = {
     "1,000 partitions, 3,000 records a second: median delay (lower is better)": Row("partitions", "p50_ms"),
 }
 
-HEADLINE_COLUMNS = {
-    "without waiting for the disk, as Kafka does": "`replicated` / Kafka",
-    "with Odradek's default, which survives a power cut": "`sync` / Kafka",
-    "the same after [`odradek compile`](docs/operating/sizing.md#compiled-modules)": "`sync`, compiled / Kafka",
+SUITE_HEADING = "Test suites"
+SUITE_SIDES = {"Odradek": "odradek", "Kafka": "kafka", "kfake": "kfake"}
+SUITE_ROWS = {
+    f"{TESTS} tests with {library.title}, s": Row(f"{name} {SUITE}", "tests_s") for name, library in LIBRARIES.items()
+} | {"start, ms": Row(SUITE, "start_ms"), "memory after the tests, MB": Row(SUITE, "memory_mb")}
+
+FULL_HEADING = "Three nodes under full load"
+FULL_SIDES = {"Odradek": "sync", "Odradek, `replicated`": "replicated", "Kafka": "kafka"}
+FULL_ROWS = {
+    "records/s that reach the consumers": Row("full", "records_per_s"),
+    "µs for a record": Row("full", "cpu_us"),
+    "median delay, ms": Row("full", "p50_ms"),
 }
-HEADLINE_ROWS = {
-    "three nodes with TLS, ACLs and a consumer group": "three nodes as in production",
-    "one node, producing records of 1 kB": "producing records of 1 kB",
-    "one node, consuming records of 1 kB": "consuming records of 1 kB",
-}
-"""The columns and rows that the README shows: their titles there, and those in `RATIO_COLUMNS` and `RATIO_ROWS`."""
+TO_KAFKA = "Odradek / Kafka"
+README_RATIOS = dict(
+    zip(
+        FULL_ROWS,
+        (
+            "three nodes under full load: rate, relative to Kafka",
+            "their CPU time for a record",
+            "their median delay",
+        ),
+        strict=True,
+    )
+)
+"""The README's title for each of `FULL_ROWS`. It shows ratios, because the speed of a machine varies."""
+
+
+def headline_tables(runs: list[Run]) -> dict[str, str]:
+    """Return the tables of the loads that the README shows, by the headings of their sections."""
+    suites = [["", *SUITE_SIDES, "Odradek / the better peer", f"Odradek / release {RELEASE}"]]
+    for title, row in SUITE_ROWS.items():
+        better_peer = min(("kafka", "kfake"), key=lambda side: median(row.medians(runs, side)))
+        ratios = [row.cell(runs, "odradek", baseline) for baseline in (better_peer, RELEASE)]
+        suites.append([title, *(row.cell(runs, side) for side in SUITE_SIDES.values()), *ratios])
+    full = [["", *FULL_SIDES, TO_KAFKA, f"Odradek / release {RELEASE}"]]
+    for title, row in FULL_ROWS.items():
+        ratios = [row.cell(runs, "sync", baseline) for baseline in ("kafka", LAST_RELEASE)]
+        full.append([title, *(row.cell(runs, side) for side in FULL_SIDES.values()), *ratios])
+    return {SUITE_HEADING: markdown(suites), FULL_HEADING: markdown(full)}
 
 
 def tables(runs: list[Run]) -> dict[str, str]:
-    """Return each table of the page of benchmarks, by the heading of its section."""
+    """Return each other table of the page of benchmarks, by the heading of its section."""
     ratios = [["load: median (range)", *RATIO_COLUMNS]]
     for title, row in RATIO_ROWS.items():
-        ratios.append([title, *(_cell(row.ratios(runs, *sides), "{:.2f}".format) for sides in RATIO_COLUMNS.values())])
+        ratios.append([title, *(row.cell(runs, *sides) for sides in RATIO_COLUMNS.values())])
     return {RATIOS_HEADING: markdown(ratios)} | {heading: _absolute(runs, rows) for heading, rows in TABLES.items()}
 
 
@@ -152,10 +190,10 @@ def _absolute(runs: list[Run], rows: dict[str, Row]) -> str:
     has_compiled = bool(set(compiled.values()) - {NOT_MEASURED, NO_CLEAR_CHANGE})
     lines = [["", *sides, *([COMPILED_COLUMN] if has_compiled else []), RELEASE_COLUMN]]
     for title, row in rows.items():
-        cells = [_cell(row.medians(runs, side), _three_digits) for side in sides.values()]
+        cells = [row.cell(runs, side) for side in sides.values()]
         if has_compiled:
             cells.append(compiled[title])
-        lines.append([title, *cells, _cell(row.ratios(runs, "sync", LAST_RELEASE), "{:.2f}".format)])
+        lines.append([title, *cells, row.cell(runs, "sync", LAST_RELEASE)])
     return markdown(lines)
 
 
@@ -177,14 +215,18 @@ def _cell(of_runs: list[float], format_value: Callable[[float], str]) -> str:
     return middle if lowest == highest else f"{middle} ({lowest} to {highest})"
 
 
-def headline_table(ratios_table: str) -> str:
-    """Return the README's table, which has some medians of the table of ratios."""
-    head, _, *rows = (line[2:-2].split(" | ") for line in ratios_table.splitlines())
-    cells = {row[0]: dict(zip(head, row, strict=True)) for row in rows}
-    chosen = [["load", *HEADLINE_COLUMNS]]
-    for title, row in HEADLINE_ROWS.items():
-        chosen.append([title, *(cells[row][column].split()[0] for column in HEADLINE_COLUMNS.values())])
-    return markdown(chosen)
+def readme_table(suite_table: str, full_table: str) -> str:
+    """Return the README's table, which has the medians of the two `headline_tables`."""
+    rows = [["", *SUITE_SIDES]]
+    rows += [[title, *(cells[side] for side in SUITE_SIDES)] for title, cells in _medians(suite_table).items()]
+    rows += [[README_RATIOS[title], cells[TO_KAFKA], "1", ""] for title, cells in _medians(full_table).items()]
+    return markdown(rows)
+
+
+def _medians(table: str) -> dict[str, dict[str, str]]:
+    """Return the cells of a table without their ranges, by row and column."""
+    head, _, *rows = (line[2:-2].split(" | ") for line in table.splitlines())
+    return {row[0]: {name: cell.partition(" (")[0] for name, cell in zip(head, row, strict=True)} for row in rows}
 
 
 def regressions(runs: list[Run]) -> Iterator[str]:
@@ -193,9 +235,11 @@ def regressions(runs: list[Run]) -> Iterator[str]:
     Each run gives a ratio of the two figures. A figure is worse if the median of these ratios differs from 1, in the
     bad direction, by more than the highest ratio differs from the lowest.
     """
-    for heading, rows in TABLES.items():
+    for heading, rows in ({SUITE_HEADING: SUITE_ROWS, FULL_HEADING: FULL_ROWS} | TABLES).items():
         for title, row in rows.items():
-            ratios = row.ratios(runs, "sync", LAST_RELEASE)
+            if any(row.load not in run for run in runs):
+                continue
+            ratios = row.ratios(runs, *(("odradek", RELEASE) if row.load == SUITE else ("sync", LAST_RELEASE)))
             worse_by = 1 - median(ratios) if row.field in RATES else median(ratios) - 1
             if worse_by > max(ratios) - min(ratios):
                 yield f"{heading}, {title}: {_cell(ratios, '{:.2f}'.format)} times that of {RELEASE}"

@@ -1,9 +1,12 @@
-"""Measures every table of docs/reference/benchmarks.md, beside Odradek's last release and Apache Kafka, and writes
-them there with the commit and the machine. README.md gets a few ratios.
+"""Measures the tables of docs/reference/benchmarks.md, beside Odradek's last release and its peers, and writes them
+there with the commit and the machine. README.md gets the medians of the first two.
 
-It needs a plain `pip install .`, as in the README, whose Python modules are interpreted. It runs `odradek compile`
-into a directory of its own, and measures the broker with and without that build. It makes three separate runs, each of
-25 to 40 minutes. It needs Java, Maven, Go, a C compiler, and a machine on which nothing else runs. At its end, it names
+    python -m tests.bench.readme --loads suite,full    only the README's figures
+    python -m tests.bench.readme                       all tables
+
+It needs a plain `pip install .`, as in the README, whose Python modules are interpreted. For the other tables, it runs
+`odradek compile` into a directory of its own, and measures the broker with and without that build. It makes three
+separate runs. It needs Java, Maven, Go, a C compiler, and a machine on which nothing else runs. At its end, it names
 the figures that have become worse than those of that release.
 
 Invariant: the page names the commit that was measured. So the checkout must have no changes, and the installed sources
@@ -19,8 +22,8 @@ import re
 import signal
 import subprocess
 import tempfile
+from collections.abc import Iterable
 from pathlib import Path
-from statistics import median
 
 from odradek.core.records.fields import COMPILED as KERNEL_IS_COMPILED
 from odradek.io.broker.compiled import MANIFEST, ROOT, chosen_build
@@ -40,18 +43,20 @@ RUNS = 3
 TABLE_PATTERN = r"^\|.*?\n(?!\|)"
 PARAGRAPH_PATTERN = r"^[^#\n].*?\n(?=\n)"
 README_PARAGRAPH = """\
-A node starts in {start_s:.1f} s, and takes {memory_mb:.0f} MB of memory. The table divides Odradek's throughput by \
-that of Apache Kafka {kafka} with its defaults, so **below 1, Kafka wins**. All nodes and clients shared {cores} cores.
+The table compares Odradek's defaults with Apache Kafka {kafka} and with kfake, franz-go's mock broker. The tests are \
+ordinary ones, with the clients' default settings. The three nodes have TLS, ACLs and a consumer group, and Odradek \
+syncs each record there, whereas Kafka does not. **Lower is better, except for the rate.** All brokers and clients \
+shared {cores} cores.
 """
-MEASUREMENT_HEADING = "The measurement"
+HEADLINE_HEADING = "The figures of the README"
+MEASUREMENT_HEADING = "The other measurements"
 MEASUREMENT = """\
-`python -m tests.bench.readme` measured the tables at commit {commit}, \
+`python -m tests.bench.readme` measured the following tables at commit {commit}, \
 beside Apache Kafka {kafka}. A cell shows the median of {runs} separate runs, with their range in brackets. \
 **All nodes and clients shared {cores} cores** of the type {processor}, with {file_system} and CPython {python}. \
 The record kernel was {kernel}. \
 The request path was interpreted, as after `pip install .`, \
-except in the columns *compiled*, which show what `odradek compile` or a release wheel gives. After the warm-up, \
-Kafka's JIT compilers still took up to {jit_percent:.0f} % of its CPU time, which the tables leave out.
+except in any column *compiled*, which shows what `odradek compile` or a release wheel gives.
 """
 
 
@@ -72,9 +77,7 @@ def measured_commit(checkout: Path, package: Path) -> str:
 
 
 def compile_request_path(directory: Path, quick: bool) -> None:
-    """Run `odradek compile`, unless the directory has a build already. Exits if the installation has one of its own."""
-    if chosen_build() is not None:
-        raise SystemExit("this installation is compiled, but the tables need an interpreted one: use `pip install .`")
+    """Run `odradek compile`, unless the directory has a build already."""
     if not (directory / MANIFEST).exists():
         progress("compiling the request path")
         directory.parent.mkdir(parents=True, exist_ok=True)
@@ -85,7 +88,7 @@ def compile_request_path(directory: Path, quick: bool) -> None:
 def measured_run(loads: list[str], quick: bool, folder: Path, compiled: Path) -> figures.Run:
     """Measure those of the loads that have no result in the folder yet, and return all results in it."""
     folder.mkdir(parents=True, exist_ok=True)
-    files = {load: folder / f"{load}.pickle" for load in published.LOADS}
+    files = {load: folder / f"{load}.pickle" for load in published.ALL_LOADS}
     for load, result in published.measure([load for load in loads if not files[load].exists()], quick, compiled):
         print(result.tables, end="\n\n", flush=True)
         unfinished = files[load].with_suffix(".tmp")
@@ -96,9 +99,6 @@ def measured_run(loads: list[str], quick: bool, folder: Path, compiled: Path) ->
 
 def measurement(runs: list[figures.Run], commit: str, kafka_version: str) -> str:
     """Return the paragraph that names the commit and the machine."""
-    rows = [trials_by_side for run in runs for result in run.values() for trials_by_side in result.trials.values()]
-    of_kafka = [trials_by_side["kafka"] for trials_by_side in rows if "kafka" in trials_by_side]
-    jit_shares = [median(getattr(trial, "jit_percent", 0) for trial in trials) for trials in of_kafka]
     text = MEASUREMENT.format(
         commit=commit,
         kafka=kafka_version,
@@ -108,7 +108,6 @@ def measurement(runs: list[figures.Run], commit: str, kafka_version: str) -> str
         file_system=terms.file_system(tempfile.gettempdir()),
         python=platform.python_version(),
         kernel="compiled" if KERNEL_IS_COMPILED else "interpreted",
-        jit_percent=max(jit_shares),
     )
     return wrapped(text)
 
@@ -122,28 +121,33 @@ def replaced(page: str, heading: str, pattern: str, text: str) -> str:
     return f"{page[: found.start()]}{text.rstrip()}\n{page[found.end() :]}"
 
 
+def absent_loads(runs: list[figures.Run], loads: Iterable[str]) -> list[str]:
+    return [load for load in loads if any(load not in run for run in runs)]
+
+
 def pages(runs: list[figures.Run], commit: str, kafka_version: str) -> dict[str, str]:
-    """Return the new text of both pages, by their names.
+    """Return the new text of both pages, by their names. The figures of the README change if the runs have all their
+    loads, and so do the other tables.
 
     Only the tables and the paragraphs of `MEASUREMENT` and `README_PARAGRAPH` change. The other paragraphs stay, so
     compare what they say with the new tables.
     """
-    tables = figures.tables(runs)
-    benchmarks = (CHECKOUT / BENCHMARKS).read_text("utf-8")
-    benchmarks = replaced(benchmarks, MEASUREMENT_HEADING, PARAGRAPH_PATTERN, measurement(runs, commit, kafka_version))
-    for heading, table in tables.items():
-        if heading not in figures.UNPUBLISHED:
-            benchmarks = replaced(benchmarks, heading, TABLE_PATTERN, table)
-    headlines = figures.headline_table(tables[figures.RATIOS_HEADING])
-    readme = replaced((CHECKOUT / README).read_text("utf-8"), "Figures", TABLE_PATTERN, headlines)
-    starts_ms, memories_mb = (row.medians(runs, "sync") for row in figures.START.values())
-    text = README_PARAGRAPH.format(
-        start_s=median(starts_ms) / 1000,
-        memory_mb=median(memories_mb),
-        kafka=kafka_version,
-        cores=os.cpu_count(),
-    )
-    return {README: replaced(readme, "Figures", PARAGRAPH_PATTERN, wrapped(text)), BENCHMARKS: benchmarks}
+    benchmarks, readme = ((CHECKOUT / name).read_text("utf-8") for name in (BENCHMARKS, README))
+    parts = {}
+    if not absent_loads(runs, published.HEADLINE_LOADS):
+        parts[HEADLINE_HEADING] = figures.headline_tables(runs)
+        readme = replaced(readme, "Figures", TABLE_PATTERN, figures.readme_table(*parts[HEADLINE_HEADING].values()))
+        text = README_PARAGRAPH.format(kafka=kafka_version, cores=os.cpu_count())
+        readme = replaced(readme, "Figures", PARAGRAPH_PATTERN, wrapped(text))
+    if not absent_loads(runs, published.LOADS.keys() - published.HEADLINE_LOADS):
+        parts[MEASUREMENT_HEADING] = figures.tables(runs)
+    for part, tables in parts.items():
+        benchmarks = replaced(benchmarks, part, PARAGRAPH_PATTERN, measurement(runs, commit, kafka_version))
+        for heading, table in tables.items():
+            progress(f"{heading}\n\n{table}\n")
+            if heading not in figures.UNPUBLISHED:
+                benchmarks = replaced(benchmarks, heading, TABLE_PATTERN, table)
+    return {README: readme, BENCHMARKS: benchmarks}
 
 
 def kafka_version() -> str:
@@ -157,8 +161,8 @@ def chosen_options() -> argparse.Namespace:
     )
     parser.add_argument("--quick", action="store_true", help="tiny sizes: shows that it works, and writes nothing")
     parser.add_argument("--runs", type=int, default=RUNS, help=f"separate runs, each with new brokers ({RUNS})")
-    loads = tuple(published.LOADS)
-    only_these = f"measure only these of {', '.join(loads)}; the pages change once --keep has a result for every load"
+    loads = published.ALL_LOADS
+    only_these = f"measure only these of {', '.join(loads)}; the README needs {','.join(published.HEADLINE_LOADS)}"
     parser.add_argument("--loads", type=listed(loads), default=loads, help=only_these)
     parser.add_argument(
         "--keep", metavar="DIR", type=Path, help="keep each result there, so that a later call for this commit uses it"
@@ -174,19 +178,20 @@ def chosen_options() -> argparse.Namespace:
 def main() -> None:
     options = chosen_options()
     signal.signal(signal.SIGTERM, signal.default_int_handler)
+    if chosen_build() is not None:
+        raise SystemExit("this installation is compiled, but the tables need an interpreted one: use `pip install .`")
     commit = measured_commit(CHECKOUT, ROOT)
     version = kafka_version()
     with scratch() as temporary:
         folder = (options.keep or temporary) / (f"{commit}-quick" if options.quick else commit)
         compiled = folder / "compiled"
-        compile_request_path(compiled, options.quick)
+        if any(published.COMPILED in published.LOADS.get(load, "") for load in options.loads):
+            compile_request_path(compiled, options.quick)
         folders = [folder / str(number) for number in range(options.runs)]
         runs = [measured_run(options.loads, options.quick, of_run, compiled) for of_run in folders]
-    if absent := [load for load in published.LOADS if any(load not in run for run in runs)]:
-        print(f"no page is changed: the tables also need the loads {','.join(absent)}")
-        return
+    if absent := absent_loads(runs, published.ALL_LOADS):
+        print(f"not all tables change, because these loads are missing: {','.join(absent)}")
     texts = pages(runs, commit, version)
-    print(*figures.tables(runs).values(), sep="\n\n", end="\n\n")
     print("worse than the last release:", *list(figures.regressions(runs)) or ["nothing"], sep="\n  ", flush=True)
     if measured_commit(CHECKOUT, ROOT) != commit:
         raise SystemExit(f"the checkout has left commit {commit} during the measurement: no page is changed")

@@ -1,4 +1,4 @@
-"""The measures of `tests.bench.versus` print their figures. Kafka and 0.10.0 are left out: they are slow to start."""
+"""The measures of `tests.bench.versus` print their figures. Kafka and 0.11.0 are left out: they are slow to start."""
 
 import subprocess
 import sys
@@ -111,13 +111,13 @@ def test_a_cluster_serves_only_during_its_turn_and_resumes_with_its_roles():
 
 
 def test_a_side_is_compared_with_kafka_and_with_those_that_sync_as_it_does():
-    assert comparisons(["replicated", "compiled-sync", "kafka", "kafka-flush", "0.10.0-sync"]) == [
+    assert comparisons(["replicated", "compiled-sync", "kafka", "kafka-flush", "0.11.0-sync"]) == [
         ("replicated", "kafka"),
         ("compiled-sync", "kafka"),
         ("compiled-sync", "kafka-flush"),
-        ("compiled-sync", "0.10.0-sync"),
-        ("0.10.0-sync", "kafka"),
-        ("0.10.0-sync", "kafka-flush"),
+        ("compiled-sync", "0.11.0-sync"),
+        ("0.11.0-sync", "kafka"),
+        ("0.11.0-sync", "kafka-flush"),
     ]
 
 

@@ -21,8 +21,8 @@ from pathlib import Path
 from statistics import median
 from typing import NamedTuple
 
-from tests.support import go, jvm
-from tests.support.peers import cached, run
+from tests.bench import go_programs
+from tests.support import jvm
 
 HERE = Path(__file__).parent
 LIBRARIES = HERE.parents[2] / "io/libraries"
@@ -41,12 +41,7 @@ class Trial(NamedTuple):
 def suites() -> dict[tuple[str, str], list[str]]:
     """Build the two programs, and return the command of each suite by its language and broker. It lacks the count."""
     class_path = jvm.compiled(HERE / "FreshBrokers.java", *sorted(LIBRARIES.rglob("*.java")), using="embedded_kafka")
-
-    def build(into: Path) -> None:
-        run(["go", "build", "-C", HERE, "-buildvcs=false", "-o", into / "fresh"], go.BUILD_TIMEOUT_S)
-
-    sources = [HERE / "main.go", HERE / "go.sum", *sorted(LIBRARIES.rglob("*.go"))]
-    program = str(cached("go-fresh", sources, build) / "fresh")
+    program = str(go_programs.built(HERE))
     return {
         ("Java", "Odradek"): jvm.java(class_path, "FreshBrokers", "odradek", quick=False),
         ("Java", "embedded Kafka"): jvm.java(class_path, "FreshBrokers", "embedded", quick=False),

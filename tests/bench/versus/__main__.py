@@ -8,7 +8,7 @@
     python -m tests.bench.versus tails        p99 and p99.9 from produce to consume, at half of the highest rate
     python -m tests.bench.versus idle         start-up and idle memory, beside an earlier commit of Odradek
     python -m tests.bench.versus --rows 1k,compacted --sides replicated,kafka --trials 5 --seconds 4
-    python -m tests.bench.versus production --sides 0.10.0-sync,sync,compiled-sync,kafka --compiled ./compiled
+    python -m tests.bench.versus production --sides 0.11.0-sync,sync,compiled-sync,kafka --compiled ./compiled
 
 It needs Java and Maven, and keeps its data in the temporary directory (TMPDIR).  Run it on a quiet machine.
 """
@@ -28,7 +28,7 @@ WITH_JAVA = {"rates": rates.measure, "replicas": rates.replicated, "tails": tail
 ROW_BY_ROW = {"production": production.measure, "crowd": crowd.measure, "listings": listings.measure}
 DEFAULT_SIDES = "replicated,sync,kafka,kafka-flush"
 DEFAULTS = {
-    "rates": {"rows": ",".join(rates.ROWS), "seconds": 1.5, "warm_s": 8},
+    "rates": {"rows": ",".join(rates.ROWS), "seconds": 1.5, "warm_s": 60},
     "production": {"rows": ",".join(production.ROWS), "seconds": 5, "warm_s": 480},
     "crowd": {"rows": ",".join(crowd.ROWS), "seconds": 2, "warm_s": 120},
     "listings": {"rows": ",".join(listings.ROWS), "seconds": 2, "warm_s": 60, "sides": "sync,kafka"},
@@ -66,8 +66,7 @@ def chosen_options(arguments: list[str] | None = None) -> argparse.Namespace:
     parser.add_argument(
         "--warm-s",
         type=float,
-        help="for which Kafka gets each load before its trials (8); the limit in production (480), crowd (120) and"
-        " listings (60)",
+        help="the longest that Kafka gets each load before its trials (60, production 480, crowd 120)",
     )
     parser.add_argument("--counts", action="store_true", help="production also counts steps and system calls")
     parser.add_argument("--earlier", default=builds.RELEASE, help=f"the commit for idle ({builds.RELEASE})")

@@ -18,8 +18,8 @@ from tests.support import releases
 from tests.support.peers import cached, run
 from tests.support.releases import Command
 
-RELEASE = "0.10.0"
-RELEASE_COMMIT = "06828a4c"
+RELEASE = "0.11.0"
+RELEASE_COMMIT = "34615d968"
 MAIN = ("-m", "odradek.io.main")
 BUILD_TIMEOUT_S = 1_800
 

@@ -1,7 +1,7 @@
 """Compares the processor time of compaction with that of Apache Kafka's cleaner, in the same run.
 
     python -m tests.bench.versus.cleaners
-    python -m tests.bench.versus.cleaners --keys 100000 --bytes 1000 --brokers odradek,0.10.0,kafka
+    python -m tests.bench.versus.cleaners --keys 100000 --bytes 1000 --brokers odradek,0.11.0,kafka
 
 Each broker gets one partition with all keys. A trial writes as many new records, with random keys, into the active
 segment. Then it closes that segment, and measures the broker and its child processes until a consumer sees the result

@@ -26,8 +26,8 @@ from tests.bench import gauge
 from tests.bench.command_line import progress
 from tests.bench.table import figure, markdown, ratio_with_range
 from tests.bench.versus.brokers import SIDES, USUAL_CLEANER, Running, comparisons, compilers_first, give_turn, started
+from tests.bench.versus.fairness import WARM_PERCENT, objection
 from tests.bench.versus.rates import turns
-from tests.bench.versus.windows import WARM_PERCENT
 
 TOPICS = 1_000
 QUICK_TOPICS = 20
@@ -159,7 +159,8 @@ def tables(row: str, trials: Trials) -> str:
     cpu_ms = {side: [trial.cpu_ms for trial in of_side] for side, of_side in trials.items()}
     ratios = [[f"{row}: median ratio (range)", "ms/request"]]
     for side, baseline in comparisons(list(trials)):
-        ratios.append([f"{side} / {baseline}", ratio_with_range(cpu_ms[side], cpu_ms[baseline])])
+        cell = objection(baseline, trials[baseline]) or ratio_with_range(cpu_ms[side], cpu_ms[baseline])
+        ratios.append([f"{side} / {baseline}", cell])
     return "\n\n".join(markdown(rows) for rows in (medians, ratios) if len(rows) > 1)
 
 

@@ -10,6 +10,8 @@ from contextlib import closing
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from tests.bench.suite import clients as suite_clients
+from tests.bench.suite import trials as suite
 from tests.bench.versus import builds, crowd, idle, listings, production, rates, windows
 from tests.bench.versus.__main__ import chosen_options
 from tests.bench.versus.brokers import USUAL_CLEANER, JavaClient, started
@@ -18,13 +20,13 @@ LAST_RELEASE = f"{builds.RELEASE}-sync"
 COMPILED = "compiled-sync"
 SYNCING_SIDES = f"{LAST_RELEASE},sync,{COMPILED}"
 ALL_SIDES = f"{SYNCING_SIDES},replicated,kafka,kafka-flush"
-RATES = f"rates --sides {ALL_SIDES} --trials 3 --seconds 1.5 --warm-s 15"
-CROWD = f"crowd --sides {ALL_SIDES} --trials 3 --warm-s 40"
-LISTINGS = f"listings --sides {LAST_RELEASE},sync,kafka --warm-s 30"  # Their handlers are never compiled.
+RATES = f"rates --sides {ALL_SIDES} --trials 3 --seconds 1.5 --warm-s 90"
+CROWD = f"crowd --sides {ALL_SIDES} --trials 3 --warm-s 120"
+LISTINGS = f"listings --sides {LAST_RELEASE},sync,kafka --warm-s 90"  # Their handlers are never compiled.
 LOADS = {
     "start": f"idle --sides {SYNCING_SIDES}",
     "1k": RATES,
-    "large-batches": f"{RATES} --warm-s 6",  # The load `1k` has run the same code.
+    "large-batches": RATES,
     "100b": RATES,
     "one-by-one": RATES,
     "requests": f"{CROWD} --sides {SYNCING_SIDES},replicated,kafka",
@@ -32,14 +34,21 @@ LOADS = {
     "readers": CROWD,
     "real-readers": f"{CROWD} --sides {SYNCING_SIDES},kafka",
     "partitions": CROWD,
-    "full": f"production --sides {ALL_SIDES} --trials 5 --seconds 4 --warm-s 240",
-    "steady": f"production --sides {ALL_SIDES} --trials 3 --seconds 3 --warm-s 30",
-    "fixed": f"production --sides {SYNCING_SIDES},kafka --trials 3 --seconds 3 --warm-s 60",
+    "full": f"production --sides {LAST_RELEASE},sync,replicated,kafka --trials 5 --seconds 4 --warm-s 900",
+    "steady": f"production --sides {ALL_SIDES} --trials 3 --seconds 3 --warm-s 120",
+    "fixed": f"production --sides {SYNCING_SIDES},kafka --trials 3 --seconds 3 --warm-s 120",
     "metadata": LISTINGS,
     "offsets": LISTINGS,
     "configs": LISTINGS,
 }
-"""For each load, the arguments of `python -m tests.bench.versus --rows LOAD`. Of two equal options, the last counts."""
+"""For each load, the arguments of `python -m tests.bench.versus --rows LOAD`. Of two equal options, the last counts.
+The warming ends as soon as Kafka is warm."""
+
+SUITE = "suite"
+"""The load of `tests.bench.suite`, which has other sides."""
+ALL_LOADS = (SUITE, *LOADS)
+HEADLINE_LOADS = (SUITE, "full")
+"""The loads of the README. They can be measured and published without the others."""
 
 
 class Result(NamedTuple):
@@ -62,6 +71,8 @@ def measure(loads: Collection[str], quick: bool, compiled: Path) -> Iterator[tup
     def of_measures(*measures: str) -> dict[str, Namespace]:
         return {load: options for load, options in chosen.items() if options.measure in measures}
 
+    if SUITE in loads:
+        yield SUITE, _suites(quick)
     for load, options in of_measures("idle").items():
         yield load, _starts(load, options)
     with closing(JavaClient(quick)) as java:
@@ -73,6 +84,14 @@ def measure(loads: Collection[str], quick: bool, compiled: Path) -> Iterator[tup
         options = Namespace(**vars(_with_all_sides(requests)) | {"rows": list(requests)})
         for load, trials in listings.measure_rows(options):
             yield load, Result({load: trials}, listings.tables(load, trials))
+
+
+def _suites(quick: bool) -> Result:
+    """Return the trial of each client under the key "CLIENT suite", and those of all clients under "suite"."""
+    found = suite.measure(suite_clients.LIBRARIES, suite.SIDES, suite.QUICK_TESTS if quick else suite.TESTS)
+    trials = {f"{name} {SUITE}": {side: [by_side[side]] for side in by_side} for name, by_side in found.items()}
+    trials[SUITE] = {side: [by_side[side] for by_side in found.values()] for side in suite.SIDES}
+    return Result(trials, suite.table(found))
 
 
 def _starts(load: str, options: Namespace) -> Result:

@@ -6,7 +6,6 @@ Invariant: the sides take turns while the others are frozen, each trial has a ne
 the runs' own ratios.
 """
 
-import math
 import os
 import time
 from argparse import Namespace
@@ -19,6 +18,7 @@ from tests.bench.command_line import progress
 from tests.bench.native import RECORD_BYTES
 from tests.bench.table import figure, markdown, ratio, ratio_with_range, share
 from tests.bench.versus.brokers import SIDES, JavaClient, Running, comparisons, compilers_first, give_turn, started
+from tests.bench.versus.fairness import WARM_PERCENT, objection
 
 BATCH_BYTES, IN_FLIGHT = 16_384, 5
 NATIVE_MB_PER_S = WARM_MB_PER_S = 600
@@ -61,6 +61,9 @@ ROWS = {
 class Trial(NamedTuple):
     per_s: float
     cpu_us: float
+    """The broker's processor time for one record. With the Java client, it is without that of a JVM's compilers."""
+    jit_percent: float = 0
+    """The share of the broker's processor time that those compilers took."""
 
 
 Results = dict[str, dict[str, list[Trial]]]
@@ -80,9 +83,10 @@ def trial(
         where = {"bootstrap.servers": broker.servers, **(broker.secured if row.tls else {})}
         found = []
         for kind, settings in [(row.kind, where | dict(row.client)), ("consume", where)][: 1 + row.reads]:
-            before = broker.cpu_s()
+            cpu_before_s, jit_before_s = broker.cpu_s(), sum(map(gauge.jit_s, broker.pids))
             records, took_s = java.run(kind, topic, settings, seconds, row.size)
-            found.append(Trial(records / took_s, (broker.cpu_s() - before) / records * 1e6))
+            cpu_s, jit_s = broker.cpu_s() - cpu_before_s, sum(map(gauge.jit_s, broker.pids)) - jit_before_s
+            found.append(Trial(records / took_s, (cpu_s - jit_s) / records * 1e6, 100 * jit_s / cpu_s))
         return found
 
 
@@ -118,18 +122,21 @@ def disk_limit(row: Row) -> float:
 
 
 def warm(java: JavaClient, brokers: dict[str, Running], row: Row, seconds: float, replicas: int = 1) -> None:
-    """A JVM compiles only the code that ran.  So Kafka gets the load for about so long, in several trials, because one
-    is bounded in bytes.  Odradek gets it briefly, to load its modules.  Without Kafka, the other brokers share
-    that time, because the client is a JVM too."""
+    """A JVM compiles only the code that ran.  So Kafka gets the load until it is warm, or for about so long, in several
+    trials, because one is bounded in bytes.  Odradek gets it briefly, to load its modules.  Without Kafka, the other
+    brokers share that time, because the client is a JVM too."""
     if not seconds:
         return
     for name in brokers:
         broker = give_turn(brokers, name)
         with compilers_first([*broker.pids, java.process.pid]):
             if name == "kafka":
-                trials = math.ceil(seconds / WARM_TRIAL_S)
-                for _ in range(trials):
-                    trial(java, broker, "kafka", row, seconds / trials, replicas, measured=False)
+                end = time.monotonic() + seconds
+                while time.monotonic() < end:
+                    results = trial(java, broker, "kafka", row, min(WARM_TRIAL_S, seconds), replicas, measured=False)
+                    # Only the trials of the Java client know the compilers' share.
+                    if 0 < max(result.jit_percent for result in results) < WARM_PERCENT:
+                        break
             else:
                 own_s = 0.2 if "kafka" in brokers else seconds / len(brokers)
                 trial(java, broker, "replicated", row, own_s, replicas, measured=False)
@@ -221,8 +228,8 @@ def table(found: Results, names: list[str], limits: dict[str, str]) -> str:
     rows = [["load: thousand records/s (µs each)", *names, "disk's limit", *map(" / ".join, pairs)]]
     for load, by_side in found.items():
         middle = [[median(column) for column in zip(*by_side[name], strict=True)] for name in names]
-        cells = [f"{figure(per_s / 1000)} ({figure(cpu_us)})" for per_s, cpu_us in middle]
-        ratios = [_ratios(by_side[name], by_side[baseline]) for name, baseline in pairs]
+        cells = [f"{figure(per_s / 1000)} ({figure(cpu_us)})" for per_s, cpu_us, _ in middle]
+        ratios = [objection(other, by_side[other]) or _ratios(by_side[name], by_side[other]) for name, other in pairs]
         rows.append([load, *cells, limits.get(load, ""), *ratios])
     return markdown(rows)
 

@@ -17,11 +17,10 @@ from tests.bench import gauge
 from tests.bench.command_line import progress
 from tests.bench.table import figure, markdown, ratio_with_range
 from tests.bench.versus.brokers import Running, comparisons, compilers_first
+from tests.bench.versus.fairness import WARM_PERCENT, objection
 from tests.bench.versus.rates import turns
 
 SHORT_TRIAL_S = 0.5
-WARM_PERCENT = 2
-"""A JVM is warm when its compilers take less than this share of its processor time."""
 
 
 class Trial(NamedTuple):
@@ -166,5 +165,7 @@ def tables(row: str, trials: Trials) -> str:
     ratios = [[f"{row}: median ratio (range)", *COMPARED.values()]]
     for side, baseline in comparisons(list(trials)):
         cells = [ratio_with_range(column(trials[side], field), column(trials[baseline], field)) for field in COMPARED]
+        if why_not := objection(baseline, trials[baseline]):
+            cells = [why_not] * len(COMPARED)
         ratios.append([f"{side} / {baseline}", *cells])
     return "\n\n".join(markdown(rows) for rows in (medians, ratios) if len(rows) > 1)
