@@ -73,6 +73,7 @@ SIZES: Mapping[str, str] = {
     "Compaction": 'Keys = {"a", "b"} Producers = {1} MaxEnd = 4',
     "Controller": "Brokers = {b1, b2, b3} First = {b1, b2} Target = {b2, b3} MinIsr = 2 MaxLog = 8",
     "Elr": "Replicas = {r1, r2, r3} MinIsr = 2 MaxEpoch = 4 MaxRecords = 2 MaxCrashes = 1 MaxLosses = 1",
+    "Erasure": "Brokers = {1, 2, 3} MaxLength = 2 MaxFaults = 3 MaxNumber = 2",
     "Gate": "Offsets = {0, 1} MaxRepairs = 2",
     "GroupClassic": "Ids = {1, 2} Instances = {11} MaxGen = 3 MaxTail = 2 MaxOffset = 2",
     "IdempotentProducer": "Pids = {1, 2} Sizes = {1, 2} MaxLen = 5 MaxEpoch = 1 MaxSent = 4",
