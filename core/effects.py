@@ -148,7 +148,8 @@ class List(NamedTuple):
 
 
 class Clean(NamedTuple):
-    """Run the compaction `compaction.copying.clean(job, files)` in the background; `Done.value` is its result.
+    """Run `compaction.copying.clean(job, files)` in the background, or `erasure.rewriting.erase` for an `ErasureJob`;
+    `Done.value` is its result.
 
     The node emits this only for a driver that sets `Started.cleans`, and only one at a time.  The input files may be
     removed meanwhile.  After the completion, or the end of the node's process, nothing more is written for the job.

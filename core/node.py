@@ -33,6 +33,7 @@ from odradek.core.cluster.producer_ids import ProducerIds
 from odradek.core.config.values import BrokerConfig
 from odradek.core.connections.accept import Acceptor
 from odradek.core.connections.session import Call, CallUnblocked, Session
+from odradek.core.controller.state.erasure_records import STAMPS_FILE
 from odradek.core.controller.state.identity import Identity
 from odradek.core.effects import Effect
 from odradek.core.errors import Broken, ErrorCode
@@ -83,8 +84,8 @@ the present therefore cannot keep the node from serving its clients."""
 
 def _is_known(file: str) -> bool:
     """Return whether a file that belongs to no log is one that the node itself keeps in its data directory: quorum
-    metadata, the state of the scrub or of retention, or the tier cache."""
-    return is_quorum_file(file) or file in (RETENTION_FILE, SCRUB_FILE) or file.startswith(CACHE)
+    metadata, the state of the scrub, of retention or of erasures, or the tier cache."""
+    return is_quorum_file(file) or file in (RETENTION_FILE, SCRUB_FILE, STAMPS_FILE) or file.startswith(CACHE)
 
 
 class Node:
@@ -303,8 +304,8 @@ class Node:
             if reader is not None:
                 reader.read_done(token.ticket, value, now, out)
         elif type(token) is Copied:
-            assert self.life.cleaner is not None
-            self.life.cleaner.done(value, now, out)
+            assert self.broker.cleaner is not None
+            self.broker.cleaner.done(value, now, out)
         elif type(token) in TOKENS:
             self.broker.metadata.done(token, now, out)
         elif type(token) in TRASH_TOKENS:
@@ -336,8 +337,8 @@ class Node:
             if reader is not None:
                 reader.read_failed(token.ticket, event.why, now, out)
         elif type(token) is Copied:
-            assert self.life.cleaner is not None
-            self.life.cleaner.failed(event.why, now, out)
+            assert self.broker.cleaner is not None
+            self.broker.cleaner.failed(event.why, now, out)
         elif type(token) in TRASH_TOKENS and (type(token) in MAY_FAIL or event.why == "ENOSPC"):
             self.broker.open_trash().completed(token, EffectFailed(event.why), now, out)
         elif type(token) in TOKENS and event.why == "ENOSPC":

@@ -53,6 +53,7 @@ REPLICA_FETCH_REFUSED: Final = "replica's fetch refused"
 REPLICA_CUT: Final = "log of a replica cut"
 REPLICA_COPIED_AGAIN: Final = "a damaged replica is copied again"
 REPLICA_MISSED_TOMBSTONES: Final = "replica missed expired tombstones, it is copied again"
+REPLICA_MISSED_ERASURES: Final = "replica is older than an erasure of records, it is copied again"
 REPLICA_REMOVED: Final = "replica removed"
 
 # The quorum and the controller

@@ -4,6 +4,7 @@ from itertools import chain
 from typing import Any, Final
 
 from odradek.core.features.audit.feature import AuditFeature
+from odradek.core.features.erasure.feature import ErasureFeature
 from odradek.core.features.feature import Feature
 from odradek.core.features.gate.feature import GateFeature
 from odradek.core.features.groups.feature import GroupsFeature
@@ -24,6 +25,7 @@ INSTALLED: Final[tuple[Feature[Any], ...]] = (
     GateFeature(),
     MirroringFeature(),
     TieringFeature(),
+    ErasureFeature(),
     TelemetryFeature(),
     AuditFeature(),
     SchemaValidationFeature(),
@@ -31,7 +33,7 @@ INSTALLED: Final[tuple[Feature[Any], ...]] = (
 )
 """The features of a node, in the order in which their hooks are called. The gate comes before the features that may
 empty a log. Mirroring comes before tiered storage, because it may reset a log, which tiered storage must then
-compare with what is in the object store."""
+compare with what is in the object store. Erasure comes after all that may empty a log."""
 
 ALL_APIS: Final = (*kernel.APIS, *chain.from_iterable(feature.apis for feature in INSTALLED))
 """The declarations of the kernel and of every feature."""

@@ -228,6 +228,7 @@ class Store:
                 committer.flush_later(log, now)
         old = list(directory.journals) if self._may_forget(directory) else []
         committer.recorder.dropped = dict.fromkeys(directory.replayed.dropped, directory.journal_id if old else NEVER)
+        committer.erasure.old_journals = dict.fromkeys(directory.journals, directory.journal_id)
         committer.begin_journal(old, out)
         if directory.files.get(RESERVE) < self.limits.disk_reserve_bytes:
             committer.fullness.write_reserve(out)
@@ -408,8 +409,10 @@ class Store:
             committer.reindexing.read_ended(value, "", now, out)
         elif type(token) is Stored and token.name:
             committer.resume_points.written(token, is_stored=True)
+        elif type(token) is Dropped:
+            committer.erasure.old_journals.pop(token.file, None)
         else:
-            assert type(token) in (Stored, Dropped, Vouched), token
+            assert type(token) in (Stored, Vouched), token
 
     def failed(self, token: object, why: str, now: Now, out: Out) -> None:
         """An effect of this directory failed.  The node survives a full disk, and a read that fails; after any other

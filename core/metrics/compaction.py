@@ -10,7 +10,7 @@ from odradek.core.metrics.metric import Kind, Metric, Table
 PASS, CHOICE, OWN = "kafka_log_logcleaner", "kafka_log_logcleanermanager", "odradek_compaction"
 
 CLEANER = Table(
-    lambda source: () if source.node.life.cleaner is None else (source.node.life.cleaner,),
+    lambda source: () if source.node.broker.cleaner is None else (source.node.broker.cleaner,),
     each=(
         Metric(
             f"{CHOICE}_max_dirty_percent",

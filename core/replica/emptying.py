@@ -19,7 +19,7 @@ class EmptyingNeed(Enum):
     NONE = auto()
     COMPACTION = auto()
     """Compaction has removed records that the log needs to follow the leader's: either tombstones at the leader, or
-    older values here that count again after an unclean election."""
+    older values here that count again after an unclean election. A log that has missed an erasure is treated alike."""
     GAPS = auto()
     """The log has gaps from a repair where the leader has records."""
     BOTH = auto()

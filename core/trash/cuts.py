@@ -14,11 +14,10 @@ from collections import deque
 from typing import TYPE_CHECKING, Final
 
 from odradek.core.base.machine import Out
-from odradek.core.effects import Append, Read, Remove, Sync
+from odradek.core.effects import Append, Read, Sync
 from odradek.core.errors import Refused
 from odradek.core.limits import MIB
 from odradek.core.log.files.losses import Loss
-from odradek.core.log.files.tokens import Dropped
 from odradek.core.log.files.trash_names import EntryOrigin, Reason
 from odradek.core.log.partition.log import Probe, Slice
 from odradek.core.replica.follower import Follower
@@ -43,6 +42,11 @@ class Cuts:
         self._trash = trash
         self._followers: deque[Follower] = deque()
         """The records of the follower at the front are being copied."""
+
+    @property
+    def is_copying(self) -> bool:
+        """Whether a file is being written that is no entry of the trash yet."""
+        return bool(self._followers)
 
     def keep(self, follower: Follower, now: Now, out: Out) -> None:
         """Save the records of a follower from its offset `truncate_to` on. Then call its `records_kept`, so that it
@@ -135,7 +139,7 @@ class Cuts:
         """Enter a complete copy in the trash, and report its loss if it is one."""
         abandoned = not self._followers[0].is_truncating  # The follower of the next epoch begins again.
         if abandoned or not copy.size or self._bytes_max(copy) <= 0:
-            out.do(Remove(copy.file, Dropped("", copy.file)))
+            self._trash.remove_files([copy.file], out)
             copy = Copy(copy.origin, copy.origin.first)
         else:
             self._trash.add(Entry(copy.origin.folder, copy.origin, copy.size, {copy.file: copy.size}), now, out)

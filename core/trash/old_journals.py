@@ -74,7 +74,12 @@ class OldJournals:
 
     def may_hold(self, topic_id: TopicId) -> bool:
         """Return whether a journal has, or may have, records of this topic."""
-        return any(topics is None or topic_id in topics for topics in self._topics.values())
+        return bool(self.entries_that_may_hold(topic_id))
+
+    def entries_that_may_hold(self, topic_id: TopicId) -> list[str]:
+        """Return the paths of the entries with a journal that has, or may have, records of this topic."""
+        files = [file for file, topics in self._topics.items() if topics is None or topic_id in topics]
+        return list(dict.fromkeys(map(entry_path, files)))
 
     def erase(self, erased: frozenset[TopicId], now: Now, out: Out) -> None:
         """Begin with the next journal that may have one of these topics, unless another is being rewritten."""

@@ -183,6 +183,9 @@ _TABLE: Final = (
     ApiSchema(ApiKey.EMPTY_TRASH, "EmptyTrash", "trash", 0, 0, 0, BOTH),
     ApiSchema(ApiKey.REPORT_COPIES, "ReportCopies", "gate", 0, 0, 0, CONTROLLER),
     ApiSchema(ApiKey.REPORT_FIRST_FETCHES, "ReportFirstFetches", "first_fetches", 0, 0, 0, BROKER),
+    ApiSchema(ApiKey.ERASE_RECORDS, "EraseRecords", "erasure", 0, 0, 0, BROKER),
+    ApiSchema(ApiKey.DESCRIBE_ERASURES, "DescribeErasures", "erasure", 0, 0, 0, BROKER),
+    ApiSchema(ApiKey.ALTER_ERASURES, "AlterErasures", "erasure", 0, 0, 0, CONTROLLER),
 )
 
 APIS: Final[dict[int, ApiSchema]] = {int(api.key): api for api in _TABLE}

@@ -100,7 +100,7 @@ class Cleaning:
             has_run = covered is not None and covered not in log.segments
             if segments[-1].next == log.cleaned.end and (purge_after_ms is None or has_run):
                 return
-            cleaner = self._node.life.cleaner
+            cleaner = self._node.broker.cleaner
             if cleaner is not None and covered is not None and log.name in cleaner.backoffs:
                 raise ValueError(f"the compaction of {replica.name} has failed: the node's log says why")
             if cleaner is not None and cleaner.force_pass(replica, segments, purge_after_ms or 0, self._now, self._out):

@@ -18,7 +18,7 @@ from odradek.core.features.tiering.backup import cluster_backup, copies, janitor
 from odradek.core.features.tiering.evidence import evidence, inspections, read_backs
 from odradek.core.features.tiering.reconciling import proposals, receipts, reconciler
 from odradek.core.features.tiering.uploading import upload
-from odradek.core.trash import descriptors, erasure, trash
+from odradek.core.trash import descriptors, topic_erasure, trash
 
 
 class Slice(NamedTuple):
@@ -48,7 +48,7 @@ SLICES: Final = {
     "reports of a request": Slice(gate, "REPORTS_MAX"),
     "logs that enter the trash": Slice(descriptors, "LOGS_AT_ONCE"),
     "erased entries": Slice(trash, "ERASED_AT_ONCE"),
-    "erased topics": Slice(erasure, "TOPICS_PER_CHECK_MAX"),
+    "erased topics": Slice(topic_erasure, "TOPICS_PER_CHECK_MAX"),
 }
 """The constants, by their names in a plan."""
 

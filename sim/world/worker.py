@@ -9,6 +9,7 @@ from typing import Final
 
 from odradek.core.effects import Clean
 from odradek.core.events import Done, Failed
+from odradek.core.features.erasure import rewriting
 from odradek.core.maintenance.compaction import copying
 from odradek.core.maintenance.compaction.job import CleaningResult
 from odradek.core.maintenance.compaction.streams import DamagedInput
@@ -48,7 +49,8 @@ class SimulatedWorker:
         self.stopped = False
         self.unfinished.clear()
         self.finished.clear()
-        self._later(effect, lambda: self._publish(effect, copying.clean(effect.job, self)))
+        run = rewriting.erase if isinstance(effect.job, rewriting.ErasureJob) else copying.clean
+        self._later(effect, lambda: self._publish(effect, run(effect.job, self)))
 
     def _later(self, effect: Clean, step: Callable[[], None]) -> None:
         timed_disk, life = self.timed_disk, self.timed_disk.life

@@ -126,7 +126,7 @@ class Compacted:
 
     @property
     def cleaner(self) -> Any:
-        return self.lab.node.life.cleaner
+        return self.lab.node.broker.cleaner
 
     def write(self, *batches: str, topic: str = "t") -> Compacted:
         for text in batches:

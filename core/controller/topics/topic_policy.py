@@ -68,11 +68,11 @@ def is_registry_topic(view: View, name: str) -> bool:
     return name == REGISTRY_TOPIC and not view.image.emulation.registry_topic_is_ordinary
 
 
-def check_deletion(view: View, name: str) -> None:
-    """Check that a topic may be deleted."""
+def check_deletion(view: View, name: str, act: str = "delete it") -> None:
+    """Check that a topic may be deleted. `act` names the request in the advice."""
     protection = DELETION_PROTECTION.name
     value = view.image.settings(TOPIC_RESOURCE, name).get(protection)
-    advice = f"Set {protection}=false before you delete it."
+    advice = f"Set {protection}=false before you {act}."
     if is_true(value):
         raise _violation(f"Topic '{name}' has {protection}=true. {advice}")
     if value is None and is_registry_topic(view, name):

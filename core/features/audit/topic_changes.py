@@ -22,6 +22,7 @@ from odradek.core.features.audit.lines import LINES_PER_SOURCE, Value
 from odradek.core.features.audit.ports import AuditServices
 from odradek.core.features.audit.setting_changes import Settings, without_secrets
 from odradek.core.types import NO_TOPIC_ID
+from odradek.core.wire.erasure import EraseRecordsRequest, EraseRecordsResponse
 from odradek.core.wire.keys import ApiKey
 from odradek.core.wire.mirrors import ATTACH, PROMOTE, RESET, AlterMirrorsRequest, MirrorChange, MirrorChangeResult
 from odradek.core.wire.offsets import DeleteRecordsPartitionResult, DeleteRecordsRequest
@@ -215,6 +216,24 @@ def _records_deleted(change: Change, result: DeleteRecordsPartitionResult) -> It
         yield change._replace(new=new)
 
 
+def _erase_records(node: AuditServices, request: EraseRecordsRequest) -> Iterator[Change]:
+    """Describe an erasure by its extent. The request has no key, and so the line has none."""
+    new: dict[str, Value] = {"purges": request.purges}
+    if request.ranges:
+        new["ranges"] = len(request.ranges)
+        new["offsets"] = sum(span.end - span.first for span in request.ranges)
+        new["first_offset"] = min(span.first for span in request.ranges)
+        new["last_offset"] = max(span.end for span in request.ranges) - 1
+    if request.tombstone_offset >= 0:
+        new["tombstone_offset"] = request.tombstone_offset
+    yield Change("partition", partition_name(request.topic, request.partition_index), None, new)
+
+
+def _records_erased(change: Change, response: EraseRecordsResponse) -> Iterator[Change]:
+    assert isinstance(change.new, Mapping)
+    yield change._replace(new={"erasure": response.number, **change.new})
+
+
 def _write_markers(node: AuditServices, request: WriteTxnMarkersRequest) -> Iterator[Change]:
     for marker in request.markers:
         new = {"producer_id": marker.producer_id, "transaction": "commit" if marker.transaction_result else "abort"}
@@ -239,5 +258,6 @@ CHANGE_READERS: Final[dict[int, ChangeReader]] = {
     ApiKey.DELETE_RECORDS: ChangeReader(
         _delete_records, lambda response: by_partition(response.topics), _records_deleted
     ),
+    ApiKey.ERASE_RECORDS: ChangeReader(_erase_records, completed=_records_erased),
     ApiKey.WRITE_TXN_MARKERS: ChangeReader(_write_markers, _marker_results),
 }

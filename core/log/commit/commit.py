@@ -440,6 +440,7 @@ class Committer:
         self.since_checkpoint = self.unscanned = 0
         self.journal_overdue = False
         self.erasure.journal_begins()
+        self.erasure.old_journals |= dict.fromkeys(old, self.recorder.journal_id)
         self.checkpoint = Checkpoint(self.recorder, old)
         self.checkpoint.begin(out)
 
@@ -583,7 +584,7 @@ class Committer:
             token, now
         ):  # After that a new journal may begin, before later frames are refused too.
             assert token.journal_id == recorder.journal_id, "a new journal begins only when no frame is being written"
-            out.do(Truncate(recorder.file, recorder.size, Dropped("", recorder.file)))
+            out.do(Truncate(recorder.file, recorder.size, Dropped("", "")))  # Unlike a removal, it names no file.
         if self.checkpoint is not None:
             self.checkpoint.frame_refused(token.sequence)
         current = self.round

@@ -31,7 +31,7 @@ class DeferredRemovals:
     """The queue of the removals and truncations of files that wait until the commit journal of their data directory
     durably records them.
 
-    Every method except `withdraw` costs O(1) or O(log n) for each item that it touches.
+    Every method except `withdraw` and `hasten` costs O(1) or O(log n) for each item that it touches.
     """
 
     __slots__ = ("_counts", "_frames", "_number", "_ready", "_unrecorded", "deadline")
@@ -82,6 +82,12 @@ class DeferredRemovals:
         heapify(self._ready)
         self._reordered()
         return sorted(withdrawn, key=lambda removal: removal.number)
+
+    def hasten(self, name: str, now: Instant) -> None:
+        """End the delays of the durably recorded removals of the log `name`. This takes linear time too."""
+        self._ready = [item._replace(due=min(item.due, now)) if item.name == name else item for item in self._ready]
+        heapify(self._ready)
+        self._reordered()
 
     def frame_written(self, sequence: int) -> None:
         """Note that the write to the commit journal with the number `sequence` records all queued removals that no

@@ -11,7 +11,7 @@ nothing here needs to be durable.
 from typing import Final
 
 from odradek.core.limits import Limits
-from odradek.core.types import MS, Instant, Now, Offset
+from odradek.core.types import MS, FileName, Instant, Now, Offset
 
 RETRY_MS: Final = 1_000
 
@@ -19,12 +19,14 @@ RETRY_MS: Final = 1_000
 class JournalErasure:
     """This class knows which logs have records in the present commit journal, and when it must be replaced."""
 
-    __slots__ = ("_limits", "_not_before", "deadline", "has_removed_log", "journaled")
+    __slots__ = ("_limits", "_not_before", "deadline", "has_removed_log", "journaled", "old_journals")
 
     def __init__(self, limits: Limits) -> None:
         self._limits = limits
         self.journaled: dict[str, Offset] = {}
         """For each log with records in the present journal, the base offset of the first segment that they are from."""
+        self.old_journals: dict[FileName, int] = {}
+        """The earlier journals whose removal is not durable yet, each with a number that its id does not exceed."""
         self.has_removed_log = False
         """Whether the present journal has records of a log that was removed as a whole."""
         self.deadline: Instant | None = None
@@ -34,9 +36,13 @@ class JournalErasure:
 
     def log_removed(self, name: str, now: Now) -> None:
         """Schedule a new journal if this log has records in the present one."""
+        self.has_removed_log |= self.replace_if_it_has(name, now)
+
+    def replace_if_it_has(self, name: str, now: Now) -> bool:
+        """Return whether the present journal has records of this log. If so, a new one begins as soon as it may."""
         if name in self.journaled:
-            self.has_removed_log = True
             self._schedule(max(now.mono, self._not_before))
+        return name in self.journaled
 
     def records_removed(self, name: str, below: Offset, now: Now) -> None:
         """Schedule a new journal if the present one may have records that a log has removed below this offset."""

@@ -6,6 +6,7 @@ node keeps the records, and `odradek cluster health` says why. `specs/Gate.tla` 
 | removal | what lets it pass |
 |---|---|
 | retention, DeleteRecords, compaction, a deleted topic, a mirror's reset | a decision: a setting or a request |
+| the erasure of single records | a decision: a request, which names them by offset and leader epoch |
 | a follower adopts its leader's log start offset | the same decision, which the leader has carried out |
 | a follower truncates committed records | a decision: an unclean election, or a new era (`Follower._must_keep`) |
 | the trash erases an entry | a decision: its bounds, or an operator's request |

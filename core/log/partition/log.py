@@ -85,11 +85,13 @@ class Log:
         "flush_requested",
         "former_retention",
         "generation",
+        "has_records_to_erase",
         "is_replicated",
         "is_writing_closed_segment",
         "jitter_ms",
         "last_copy_from",
         "mirrored",
+        "missed_erasures",
         "missed_markers_below",
         "moved_fact",
         "name",
@@ -199,6 +201,10 @@ class Log:
         self.disputed_gap_from: Offset = AFTER_ALL_OFFSETS
         """The first offset that must not be uploaded, because this log may have a gap where another replica has a
         record."""
+        self.has_records_to_erase = False
+        """Whether the log may have records of a pending erasure, which must not be uploaded."""
+        self.missed_erasures = False
+        """Whether the log is older than a confirmed erasure, and so must be copied again. `reset` clears this."""
 
     @property
     def acked_end(self) -> Offset:
@@ -802,6 +808,7 @@ class Log:
         self.generation = next(self.committer.generations)
         self.is_writing_closed_segment = False
         self.quarantined = ""
+        self.missed_erasures = False
         self.rebuild = None
         self.committer.recorder.log_reset(self)
         effects: list[Effect] = []
@@ -1041,7 +1048,24 @@ class Log:
         out: Out,
     ) -> None:
         """Replace consecutive closed segments by their compacted `copies`, which must be durable and cover the same
-        offsets. `clean_end` and `horizon` become the `end` and `horizon` of `cleaned`.
+        offsets. `clean_end` and `horizon` become the `end` and `horizon` of `cleaned`."""
+        old = self.segments[bisect_left(self.bases, copies[0][0].base) : bisect_left(self.bases, copies[-1][0].next)]
+        if mistaken := retention.mistakenly_compacted(self, old):
+            self.committer.before_expiry(self, mistaken, now, out)
+        # Not up to the end of the copies: after `clean_end` the aborted records are still there (KAFKA-13727).
+        self.producers.txns.forget_aborted(clean_end)
+        self._replace(revision, copies, Cleaned(clean_end, max(self.cleaned.thinned_end, clean_end), horizon), now, out)
+
+    def swap_erased(self, revision: int, copies: tuple[tuple[Summary, Mark], ...], now: Now, out: Out) -> None:
+        """Replace closed segments by durable `copies` from which records were erased. How far the log is compacted does
+        not change, and nothing goes to the trash."""
+        thinned_end = max(self.cleaned.thinned_end, copies[-1][0].next)
+        self._replace(revision, copies, self.cleaned._replace(thinned_end=thinned_end), now, out)
+
+    def _replace(
+        self, revision: int, copies: tuple[tuple[Summary, Mark], ...], cleaned: Cleaned, now: Now, out: Out
+    ) -> None:
+        """Put `copies` in the place of the segments with the same offsets.
 
         One entry of the journal names all new segments, and the old files are removed only when that entry is durable.
         So a crash leaves either the old segments or the new ones.
@@ -1051,8 +1075,6 @@ class Log:
         old = self.segments[span]
         assert (old[0].base, old[-1].next) == (first, end)
         assert old[-1] is not self.active
-        if mistaken := retention.mistakenly_compacted(self, old):
-            self.committer.before_expiry(self, mistaken, now, out)
 
         new = [Segment(self.name, summary.base, summary.created, revision) for summary, _ in copies]
         for segment, (summary, mark) in zip(new, copies, strict=True):
@@ -1063,13 +1085,11 @@ class Log:
         self.bases[span] = [segment.base for segment in new]
         self.size += sum(segment.size for segment in new) - sum(segment.size for segment in old)
         self.windows = [pair for pair in self.windows if pair[0] >= end]
-        self.cleaned = Cleaned(clean_end, max(self.cleaned.thinned_end, clean_end), horizon)
+        self.cleaned = cleaned
         self.committer.indexes.forget(self.name, old)
         self.committer.erasure.records_removed(self.name, end, now)
         producer_snapshots.keep_between(self, end, self.end, out)
         self.committer.resume_points.schedule(self, now)
-        # Not up to `end`: after `clean_end` the aborted records are still there (KAFKA-13727).
-        self.producers.txns.forget_aborted(clean_end)
 
         revisions = tuple((segment.base, revision) for segment in new)
         self.committer.recorder.swapped(self, LogState(first, end, copies, (), b"", revisions, self.cleaned), old, now)

@@ -149,4 +149,6 @@ def mistakenly_compacted(log: Log, replaced: list[Segment]) -> list[Segment]:
     """Return those inputs of a compaction that still have all their records, if the log has just become compacted."""
     if log.former_retention is None or log.former_retention.compacts:
         return []
-    return [segment for segment in replaced if not segment.revision and segment.next > log.start]
+    # An erasure gives a segment a revision too.
+    whole = [segment for segment in replaced if not segment.revision or segment.base >= log.cleaned.end]
+    return [segment for segment in whole if segment.next > log.start]

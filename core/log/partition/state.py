@@ -32,8 +32,8 @@ class Cleaned(NamedTuple):
     end: Offset = 0
     """This replica has compacted everything before this offset."""
     thinned_end: Offset = 0
-    """Compaction has removed no record at or after this offset. It is larger than `end` if this replica copied records
-    that the leader had already compacted."""
+    """No record was removed at or after this offset. It is larger than `end` after an erasure, and if this replica
+    copied records that the leader had already compacted."""
     horizon: WallMs = -1
     """The time by which all tombstones and transaction markers below `end` will have expired, or -1 if there are
     none."""

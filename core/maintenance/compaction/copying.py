@@ -66,8 +66,8 @@ class CleaningPass:
             self.aborted.setdefault(transaction.producer_id, []).append(transaction)
         self.in_transaction: set[int] = set()
         """Producers with a batch in the inputs since their last marker, across segments (KAFKA-8351)."""
-        self.unreadable: set[Offset] = set()
-        """The base offsets of the batches whose records cannot be unpacked.  These are copied unchanged."""
+        self.unreadable: dict[Offset, Offset] = {}
+        """The end of each batch whose records cannot be unpacked, by its base offset.  These are copied unchanged."""
         self.deletions: dict[bytes, Offset] | None = None
         """The keys of clean tombstones, each with the base offset of its batch; None until they are needed."""
         self.has_all_deletions = True
@@ -83,7 +83,7 @@ class CleaningPass:
         for file, summary in job.inputs:
             if summary.base >= mapped:
                 break
-            self.outputs.next_input(summary)
+            self.outputs.next_input(summary, job.segment_bytes, job.merge_ms)
             for header, batch in batches(self.files, job, file, summary):
                 self.records += header.count
                 if header.base_offset >= mapped:
@@ -102,6 +102,7 @@ class CleaningPass:
             removed=self.removed,
             map_percent=min(100, 100 * self.map.used * SLOT_BYTES // max(1, job.map_bytes)),
             unreadable=len(self.unreadable),
+            first_unreadable=min(self.unreadable.items(), default=None),
         )
 
     # The first scan ----------------------------------------------------------------------------------------------
@@ -135,7 +136,7 @@ class CleaningPass:
 
     def _skip_unreadable(self, header: Header) -> None:
         """Leave a batch as it is. No later tombstone may expire in this pass, because it may apply to that batch."""
-        self.unreadable.add(header.base_offset)
+        self.unreadable[header.base_offset] = header.next_offset
         self.purge_end = min(self.purge_end, header.base_offset)
 
     def _body(self, header: Header, batch: memoryview) -> bytes:

@@ -3,12 +3,33 @@
 Invariant: a job holds everything that the worker must know besides the bytes of its inputs.  All of it can be pickled.
 """
 
-from typing import NamedTuple
+from typing import NamedTuple, Protocol
 
 from odradek.core.log.producers.producer_txns import Aborted
 from odradek.core.log.segments.index import Summary
 from odradek.core.log.segments.segment import Mark
 from odradek.core.types import FileName, Offset, WallMs
+
+
+class WorkerJob(Protocol):
+    """What the cleaner, the driver and `streams` need of any job that rewrites segments. `CleaningJob` explains it."""
+
+    @property
+    def name(self) -> str: ...
+    @property
+    def revision(self) -> int: ...
+    @property
+    def inputs(self) -> tuple[tuple[FileName, Summary], ...]: ...
+    @property
+    def start(self) -> Offset: ...
+    @property
+    def epochs(self) -> tuple[tuple[int, Offset], ...]: ...
+    @property
+    def index_interval_bytes(self) -> int: ...
+    @property
+    def read_bytes(self) -> int: ...
+    @property
+    def bytes_per_second(self) -> float: ...
 
 
 class CleaningJob(NamedTuple):
@@ -62,5 +83,7 @@ class CleaningResult(NamedTuple):
     map_percent: int = 0
     unreadable: int = 0
     """Batches that were copied as they are, because their records cannot be unpacked."""
+    first_unreadable: tuple[Offset, Offset] | None = None
+    """The base offset of the first such batch, and the offset after it."""
     damage: str = ""
     """What is wrong with an input, if anything.  If it is set, the other fields mean nothing."""

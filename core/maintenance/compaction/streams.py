@@ -12,7 +12,7 @@ from odradek.core.log.segments import index
 from odradek.core.log.segments.epochs import Epochs
 from odradek.core.log.segments.index import Summary
 from odradek.core.log.segments.segment import Mark, Segment
-from odradek.core.maintenance.compaction.job import CleaningJob
+from odradek.core.maintenance.compaction.job import WorkerJob
 from odradek.core.records import thin
 from odradek.core.records.batch import HEADER_BYTES, LENGTH_MIN, MAGIC, Header, crc_of, parse
 from odradek.core.types import NO_EPOCH, Buffer, FileName, Offset
@@ -36,7 +36,7 @@ class DamagedInput(Exception):
 
 
 def batches(
-    files: CleaningFiles, job: CleaningJob, file: FileName, summary: Summary
+    files: CleaningFiles, job: WorkerJob, file: FileName, summary: Summary
 ) -> Iterator[tuple[Header, memoryview]]:
     """Yield all batches of one input segment. Raises `DamagedInput` for a corrupt batch, because copying it would give
     the damaged records a valid CRC."""
@@ -85,7 +85,7 @@ class Outputs:
 
     __slots__ = ("_buffer", "_buffered", "_files", "_job", "_pending_filler", "_segment", "finished")
 
-    def __init__(self, files: CleaningFiles, job: CleaningJob) -> None:
+    def __init__(self, files: CleaningFiles, job: WorkerJob) -> None:
         self._files = files
         self._job = job
         self._buffer: list[bytes] = []
@@ -100,13 +100,13 @@ class Outputs:
     def _begin(self, first: Summary) -> None:
         self._segment = Segment(self._job.name, first.base, first.created, self._job.revision)
 
-    def next_input(self, summary: Summary) -> None:
+    def next_input(self, summary: Summary, segment_bytes: int, merge_ms: int) -> None:
         """Prepare for the batches of the next input. They join the current segment if it has space for all of them."""
-        job, segment = self._job, self._segment
+        segment = self._segment
         if summary.base == segment.base:
             return
-        apart = segment.max_time >= 0 and summary.max_time // job.merge_ms > segment.max_time // job.merge_ms
-        if apart or (segment.size > HEADER_BYTES and segment.size + summary.size > job.segment_bytes):
+        apart = segment.max_time >= 0 and summary.max_time // merge_ms > segment.max_time // merge_ms
+        if apart or (segment.size > HEADER_BYTES and segment.size + summary.size > segment_bytes):
             self.finish()
             self._begin(summary)
         self._segment.created = summary.created

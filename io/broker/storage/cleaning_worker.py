@@ -1,5 +1,5 @@
-"""This is the process that copies segments for compaction. It reads jobs from its standard input, and writes results to
-its standard output.
+"""This is the process that copies segments for compaction and for erasures. It reads jobs from its standard input, and
+writes results to its standard output.
 
 Invariant: it changes no existing file, and a new file gets its name only when it is complete and durable.  The process
 ends when its standard input closes, so at the latest with its parent.
@@ -15,6 +15,7 @@ import time
 from queue import SimpleQueue
 from threading import Thread
 
+from odradek.core.features.erasure.rewriting import ErasureJob, erase
 from odradek.core.limits import MIB
 from odradek.core.maintenance.compaction.copying import clean
 from odradek.core.maintenance.compaction.job import CleaningJob, CleaningResult
@@ -41,7 +42,7 @@ pass fails rather than take the reserve from producers."""
 class WorkerFiles:
     """`WorkerFiles` implements `CleaningFiles` for one job, on real files and within the job's rate limit."""
 
-    def __init__(self, root: str, job: CleaningJob) -> None:
+    def __init__(self, root: str, job: CleaningJob | ErasureJob) -> None:
         self._files = Files(root, 1)
         self._temporary = unfinished(job.revision)
         self._output: OpenFile | None = None
@@ -106,18 +107,18 @@ class WorkerFiles:
         self._free_at = max(self._free_at, now) + size / max(1.0, self._rate)
 
 
-def perform(root: str, job: CleaningJob) -> CleaningResult | str:
-    """Run a compaction job, and return its result, or the errno name of the error that ended it."""
+def perform(root: str, job: CleaningJob | ErasureJob) -> CleaningResult | str:
+    """Run a job, and return its result, or the errno name of the error that ended it."""
     try:
         with contextlib.closing(WorkerFiles(root, job)) as files:
-            return clean(job, files)
+            return erase(job, files) if isinstance(job, ErasureJob) else clean(job, files)
     except OSError as error:
         return errno.errorcode.get(error.errno or 0, "EIO")
     except MemoryError:
         return "ENOMEM"
 
 
-def _listen(jobs: SimpleQueue[CleaningJob]) -> None:
+def _listen(jobs: SimpleQueue[CleaningJob | ErasureJob]) -> None:
     try:
         with processes.standard_input() as pipe:
             while True:
@@ -130,7 +131,7 @@ def main(root: str) -> None:
     signal.signal(signal.SIGINT, signal.SIG_IGN)  # A terminal sends it to the broker too, which ends this process.
     with contextlib.suppress(OSError):
         processes.lower_priority()
-    jobs: SimpleQueue[CleaningJob] = SimpleQueue()
+    jobs: SimpleQueue[CleaningJob | ErasureJob] = SimpleQueue()
     Thread(target=_listen, args=(jobs,), daemon=True).start()
     try:
         while True:

@@ -4,7 +4,7 @@ from typing import Final
 
 from odradek.core.log.files.trash_names import TRASH_FOLDER
 from odradek.core.wire.trash import DescribeTrashRequest, EmptyTrashRequest
-from odradek.sim.checkers.erasure import ERASURE_MS, files_with
+from odradek.sim.checkers.deleted_topics import ERASURE_MS, files_with
 from odradek.sim.walkthroughs.client import SandboxClient
 from odradek.sim.walkthroughs.cluster import SandboxCluster
 from odradek.sim.walkthroughs.connections import GROUP_COORDINATOR

@@ -7,11 +7,13 @@ from hypothesis import strategies as st
 from odradek.core.controller.state import mirror_records as mirror
 from odradek.core.controller.state import records as r
 from odradek.core.controller.state.era import Era, Origin, era_record
+from odradek.core.controller.state.erasure_records import ErasureRecord, ErasureReportRecord
 from odradek.core.controller.state.gate_records import CopyEvidenceRecord
 from odradek.core.controller.state.tier_records import EndedTierRecord, IncarnationRecord, TierRecord
 from odradek.core.security.access import acl_record, quota_record
 from odradek.core.security.acl import Acl
 from odradek.core.security.sasl import records as sasl
+from odradek.core.wire.erasure import EpochSpan, ErasureGoal
 from odradek.core.wire.gate import OffsetSpan
 from odradek.core.wire.primitives import WireError
 
@@ -62,6 +64,8 @@ EXAMPLES = [
     era_record(Era().child(b"e" * 16, Origin.COPY, (3, 40))),
     EndedTierRecord(topic_id=TOPIC_ID, partition_id=1, generation=9),
     CopyEvidenceRecord(topic_id=TOPIC_ID, gaps=(OffsetSpan(first=3, end=8),), unverified_from=12),
+    ErasureRecord(topic_id=TOPIC_ID, number=2, pending=ErasureGoal(ranges=(EpochSpan(first=3, end=8),))),
+    ErasureReportRecord(topic_id=TOPIC_ID, broker_id=1, broker_epoch=9, leader_epoch=2, leader_end=8),
     IncarnationRecord(incarnation=TOPIC_ID),
     TierRecord(topic_id=TOPIC_ID, generation=9, number=2, start=1, end=5, manifest="m", size=300, producer_max=-1),
     sasl.UserScramCredentialRecord(name="a", mechanism=1, salt=b"s", stored_key=b"k", server_key=b"v", iterations=1),

@@ -13,7 +13,7 @@ from odradek.core.log.files.gap_files import announced_gap, gap_file
 
 CORE = Path(odradek.core.__file__).parent
 REMOVING_CALL = re.compile(
-    r"(.*\.)?(log\.(reset|truncate|raise_start|advance_start|swap)|store\.delete|_start_at|_reset_to)|DeleteObject"
+    r"(.*\.)?(log\.(reset|truncate|raise_start|advance_start|swap|swap_erased)|store\.delete|_start_at|_reset_to)|DeleteObject"
 )
 
 DECISION = "a setting or a request has decided it"
@@ -31,7 +31,7 @@ REMOVALS = {
     "kernel/discards.py": {"store.delete": EVIDENCE},
     "log/partition/log.py": {"_start_at": "DeleteRecords has decided it, or `retention.retained_start` asks the gate"},
     "log/recovery/replay.py": {"log.swap": "a recovery repeats a compaction"},
-    "maintenance/compaction/cleaner.py": {"log.swap": DECISION},
+    "maintenance/compaction/cleaner.py": {"log.swap": DECISION, "log.swap_erased": DECISION},
     "metadata/raft_log.py": {"log.truncate": RAFT, "log.reset": RAFT},
     "metadata/metadata_log.py": {"log.truncate": UNCOMMITTED, "log.advance_start": RAFT},
     "raft/following.py": {"log.truncate": RAFT},

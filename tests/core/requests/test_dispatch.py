@@ -124,7 +124,7 @@ PLAIN: dict[int, Any] = {
     20040: DescribeTrashRequest(),
     20041: RestoreTopicsRequest(),
     20042: EmptyTrashRequest(),
-    20060: APIS[20060].request(),
+    **{key: APIS[key].request() for key in (20060, 20070, 20071)},
 }
 EVERY = [(key, version) for key in CLIENT_APIS for version in range(served_range(key)[0], served_range(key)[1] + 1)]
 

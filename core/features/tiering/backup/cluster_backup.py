@@ -139,6 +139,12 @@ class BackupWriter:
         stamp = WriterStamp(broker.metadata.applied, self._epoch, self._names)
         return BackupObjectName(broker.metadata.image.incarnation, subject, stamp, kind)
 
+    def renew(self, partition: TopicPartition) -> WriterStamp:
+        """Let the next copy of a compacted log keep no part of the earlier ones. Returns a stamp between them."""
+        if (copy := self.copies.by_partition.get(partition)) is not None:
+            copy.is_outdated = True
+        return self._name(backup_objects.subject_of(partition), ENDS).stamp
+
     def expire(self, now: Now, out: Out) -> None:
         """Start a round of updating the cluster's backup in the bucket, or postpone it if the broker is not
         ready."""

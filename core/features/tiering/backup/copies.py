@@ -119,6 +119,7 @@ class LogCopy:
         "_slices",
         "_start",
         "epoch",
+        "is_outdated",
         "leader",
         "running",
         "stored",
@@ -131,6 +132,8 @@ class LogCopy:
         self.epoch = leader.epoch
         self.subject = backup_objects.subject_of(leader.partition)
         self.running = False
+        self.is_outdated = False
+        """Whether the parts may have records that were erased from the log."""
         self.stored: StoredCopy | None = None
         self._parts: list[CopiedPart] = []
         self._cleaned = leader.log.cleaned
@@ -169,8 +172,10 @@ class LogCopy:
         leader, log = self.leader, self.leader.log
         if self.running or leader.high_watermark < max(1, leader.epoch_start_offset):
             return False
-        if self._config is not log.config:  # While it was not compacted, another broker may have deleted the parts.
+        # While the log was not compacted, another broker may have deleted the parts.
+        if self._config is not log.config or self.is_outdated:
             self._config, self._parts, self.stored = log.config, [], None
+            self.is_outdated = False
         if (
             self.stored is not None
             and self.stored.span == (log.start, leader.high_watermark)

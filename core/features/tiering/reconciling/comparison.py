@@ -7,6 +7,8 @@ checksums of the two batches are compared. They cover the records, their timesta
 from __future__ import annotations
 
 from functools import partial
+from operator import attrgetter
+from typing import Final
 
 from odradek.core.base.machine import Out
 from odradek.core.effects import Read
@@ -22,7 +24,12 @@ from odradek.core.log.partition.log import Log
 from odradek.core.log.partition.reader import Probe
 from odradek.core.log.partition.tier import Awaited, ObjectWaiter, Tier
 from odradek.core.records.batch import Header, parse, scan
+from odradek.core.records.thin import is_thinned
 from odradek.core.types import MS, Buffer, Now, Offset
+
+_kept_by_erasure: Final = attrgetter(
+    "base_offset", "last_offset_delta", "base_timestamp", "producer_id", "base_sequence"
+)
 
 
 class BatchComparison:
@@ -58,8 +65,12 @@ class BatchComparison:
         if self._uploaded is None:
             part, chunk, _ = pages.chunk_at(self.tier, self.offset)
             raise Awaited(self._downloads.want((part, chunk.at, chunk.size), partial(self._take_chunk, chunk)))
-        # A repair leaves batches without records in the place of damaged ones.
-        return self._local.count > 0 and self._uploaded.count > 0 and self._local.crc != self._uploaded.crc
+        local, uploaded = self._local, self._uploaded
+        if not local.count or not uploaded.count:
+            return False  # A repair leaves batches without records in the place of damaged ones.
+        if is_thinned(local) or is_thinned(uploaded):  # An erasure may have reached only one of them.
+            return _kept_by_erasure(local) != _kept_by_erasure(uploaded)
+        return local.crc != uploaded.crc
 
     def _take_chunk(self, chunk: ChunkEntry, download: ChunkDownload, data: Buffer, now: Now, out: Out) -> None:
         check_chunk(chunk, data)

@@ -195,7 +195,8 @@ class TierLeader:
         log = self.log
         segment, stable = log.segment_of(offset), log.last_stable_offset(self.leader.high_watermark)
         stable = min(stable, log.disputed_gap_from)
-        if segment is None or stable <= offset or log.cleaning or self.config.remote_log_copy_disable:
+        is_held = log.cleaning or log.has_records_to_erase or self.config.remote_log_copy_disable
+        if segment is None or stable <= offset or is_held:
             return None
         if self._waits_since is None:
             self._waits_since = now.mono

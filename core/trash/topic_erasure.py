@@ -5,8 +5,8 @@ topic in these places:
 
 | place | who erases it |
 |---|---|
-| the topic's logs, and all entries of the trash that were made from them | `Erasure` |
-| the topic's files in an entry that a repair has made | `Erasure` |
+| the topic's logs, and all entries of the trash that were made from them | `TopicErasure` |
+| the topic's files in an entry that a repair has made | `TopicErasure` |
 | commit journals in the trash | `OldJournals` |
 | the commit journal in use | `Committer`, which replaces the journal whenever a log is removed |
 | the cache of tiered storage | tiered storage, when the topic is deleted |
@@ -35,7 +35,7 @@ TOPICS_PER_CHECK_MAX: Final = 100
 TOPIC_ERASED: Final = "its topic is erased"
 
 
-class Erasure:
+class TopicErasure:
     """This class decides when the time of a deleted topic is over on this node, and erases it then."""
 
     def __init__(self, broker: TrashServices, trash: Trash) -> None:

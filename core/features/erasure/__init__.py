@@ -1,0 +1,1 @@
+"""The erasure of single records from every file of a cluster, and its confirmation."""

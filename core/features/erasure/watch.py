@@ -1,0 +1,191 @@
+"""This module has this broker's part in the erasures of one partition: what it must do next, and when it may report.
+
+Each review derives that from the metadata, the log and the stored stamp, so a restart forgets nothing. The conditions
+of a report are the guards of `Report` in `specs/Erasure.tla`.
+"""
+
+from typing import Final
+
+from odradek.core.base.machine import Out
+from odradek.core.controller.state.erasure_records import NO_ERASURES, ErasureStamp, PartitionErasures
+from odradek.core.controller.state.image import PartitionImage
+from odradek.core.features.erasure.admission import is_unreachable
+from odradek.core.features.erasure.controller import record_for_report, unreported_brokers
+from odradek.core.features.erasure.obstacle import Obstacle, working
+from odradek.core.features.erasure.ports import ErasureServices
+from odradek.core.features.erasure.remains import IN_TRASH, REMOVING, OlderFiles, trash_entries
+from odradek.core.features.erasure.stamps import Stamps
+from odradek.core.features.erasure.thinning import Thinning
+from odradek.core.kernel.features import BucketSearch
+from odradek.core.log.partition.log import Log
+from odradek.core.log.store import log_name
+from odradek.core.replica.follower import Follower
+from odradek.core.replica.leader import Leader
+from odradek.core.types import NodeId, Now, Offset, TopicPartition
+from odradek.core.wire.erasure import ErasureReport, ObstacleKind
+
+BROUGHT_BACK: Final = "a log that is older than an erasure leads, so erased records may be back: erase them again"
+
+OUTDATED: Final = Obstacle(ObstacleKind.RESTORED, "has a log from before an earlier erasure, and must copy it again")
+IN_BUCKET: Final = Obstacle(
+    ObstacleKind.BUCKET, "waits until the bucket has no older copy of the log, and no segment of an earlier tier"
+)
+
+
+class ErasureWatch:
+    """The state of one partition on this broker, while it has a pending erasure or its stamp is too low."""
+
+    def __init__(self, broker: ErasureServices, partition: TopicPartition, stamps: Stamps) -> None:
+        self._broker = broker
+        self._node = NodeId(broker.config.node_id)
+        self._partition = partition
+        self._stamps = stamps
+        self.obstacle: Obstacle | None = working("has not begun")
+        """The result of the last review."""
+        self._examined: tuple[Log, ErasureStamp] | None = None
+        """The log that `mark` has last compared with a confirmed stamp."""
+        self._has_warned = False
+        self._thinning: Thinning | None = None
+        self._clean_state: tuple[object, ...] | None = None
+        """What must stay the same for `_remains` and `_bucket` to prove something."""
+        self._remains: OlderFiles | None = None
+        self._bucket: BucketSearch | None = None
+
+    @property
+    def _erasures(self) -> PartitionErasures:
+        return self._broker.metadata.image.erasures.get(self._partition, NO_ERASURES)
+
+    def mark(self, log: Log) -> None:
+        """Mark in a replica's log whether it must be copied again, and whether it may be uploaded."""
+        erasures = self._erasures
+        log.has_records_to_erase = erasures.is_pending
+        # A log that was empty has since got only thinned batches, although its stamp may not be stored yet.
+        if self._stamps.of(self._partition) < erasures.confirmed and self._examined != (log, erasures.confirmed):
+            self._examined = (log, erasures.confirmed)
+            log.missed_erasures = log.size > 0
+
+    def review(self, now: Now, out: Out) -> ErasureReport | None:
+        """Do what is due, and return the report that the controller should get, if there is one. Afterwards, the watch
+        is needed only if it has an `obstacle`, or the erasure is still pending."""
+        image, erasures = self._broker.metadata.image, self._erasures
+        state = image.partition(self._partition)
+        replica = self._broker.replicas.by_partition.get(self._partition)
+        self.obstacle = None
+        if state is not None and replica is not None:
+            self.obstacle = self._catch_up(replica, state, erasures.confirmed, now, out)
+            replica.log.has_records_to_erase &= erasures.is_pending
+        if state is None or not erasures.is_pending or self.obstacle is not None:
+            self._forget_remains()
+            return None
+
+        report = ErasureReport(
+            topic_id=self._partition.topic_id,
+            partition_index=self._partition.partition,
+            leader_epoch=state.leader_epoch,
+            number=erasures.number,
+        )
+        if isinstance(replica, Leader):
+            report.log_end = replica.log.end
+            report.abandons = not replica.log.quarantined and is_unreachable(replica.log, erasures.pending)
+        if not report.abandons:
+            self.obstacle = self._erase(replica, state, now, out) or self._wait_for_turn(replica, state)
+        if self.obstacle is not None or record_for_report(image, self._partition, self._node, report) is None:
+            return None
+        return report
+
+    # A log that has missed a confirmed erasure ---------------------------------------------------------------------
+
+    def _catch_up(
+        self, replica: Leader | Follower, state: PartitionImage, confirmed: ErasureStamp, now: Now, out: Out
+    ) -> Obstacle | None:
+        """Store the confirmed stamp for a log that has been emptied. A follower with `Log.missed_erasures` empties its
+        log by itself, and a leader must first become a follower."""
+        log = replica.log
+        if self._stamps.of(self._partition) >= confirmed:
+            return None
+        if log.missed_erasures and isinstance(replica, Leader):
+            if not self._has_warned:
+                self._has_warned = True
+                out.note(BROUGHT_BACK, level="warning", topic=replica.name, partition=self._partition.partition)
+            successors = [node for node in state.isr if node != self._node]
+            if successors and replica not in replica.context.hand_overs.by_leader:
+                replica.context.hand_overs.requested(replica, successors[0], now, out)
+            log.missed_erasures = state.replicas != (self._node,)  # The only replica has no log to copy.
+        if log.missed_erasures:
+            return OUTDATED
+        if log.steady:  # Otherwise a crash could still undo the emptying.
+            self._stamps.raise_to(self._partition, confirmed)
+        return working("is storing that its log has no erased records")
+
+    # A pending erasure ---------------------------------------------------------------------------------------------
+
+    def _has_leader_reported(self, state: PartitionImage) -> bool:
+        return state.leader >= 0 and state.leader not in unreported_brokers(
+            self._broker.metadata.image, self._partition
+        )
+
+    def _awaited_end(self, replica: Leader | Follower, state: PartitionImage) -> Offset:
+        """Return where the log must end before it can get no further record of the erasure. An unclean election may
+        have left the leader with fewer offsets than the erasure names."""
+        assert self._thinning is not None
+        if isinstance(replica, Leader):
+            return 0
+        end = self._thinning.end
+        return min(end, self._erasures.leader_end) if self._has_leader_reported(state) else end
+
+    def _erase(self, replica: Leader | Follower | None, state: PartitionImage, now: Now, out: Out) -> Obstacle | None:
+        """Take the next step towards having no record of the pending erasure. Returns None if there is none."""
+        broker, pending = self._broker, self._erasures.pending
+        obstacle: Obstacle | None = None
+        clean_state: tuple[object, ...] = (self._erasures.number,)
+        if replica is not None and replica.log.quarantined:
+            obstacle = Obstacle(ObstacleKind.DAMAGED, "has a damaged log, which must be copied again or repaired")
+        elif replica is not None:
+            log = replica.log
+            if self._thinning is None or not self._thinning.is_for(log, pending):
+                self._thinning = Thinning(broker, log, pending)
+            obstacle = self._thinning.advance(replica, self._awaited_end(replica, state), now, out)
+            log.has_records_to_erase = obstacle is not None
+            clean_state += (self._thinning, min(log.end, self._thinning.end))
+        if obstacle is None and trash_entries(broker, self._partition):
+            obstacle = IN_TRASH
+        if obstacle is None and replica is None and log_name(self._partition) in broker.store.logs:
+            obstacle = REMOVING
+        if obstacle is not None or clean_state != self._clean_state:
+            self._forget_remains()
+        if obstacle is not None:
+            return obstacle
+
+        self._clean_state = clean_state
+        self._remains = self._remains or OlderFiles(broker, self._partition, now)
+        return self._remains.obstacle(now) or self._search_bucket(replica, now, out)
+
+    def _search_bucket(self, replica: Leader | Follower | None, now: Now, out: Out) -> Obstacle | None:
+        if self._bucket is not None and self._bucket.leader is not replica:
+            self._forget_bucket()  # Another leader may have stored copies meanwhile.
+        if not isinstance(replica, Leader) or not self._broker.config.remote_storage_url:
+            return None
+        self._bucket = self._bucket or self._broker.features.remote_storage().search_older_objects(replica)
+        return None if self._bucket.has_found_none(now, out) else IN_BUCKET
+
+    def _forget_remains(self) -> None:
+        self._clean_state = self._remains = None
+        self._forget_bucket()
+
+    def _forget_bucket(self) -> None:
+        if self._bucket is not None:
+            self._bucket.cancel()
+            self._bucket = None
+
+    def _wait_for_turn(self, replica: Leader | Follower | None, state: PartitionImage) -> Obstacle | None:
+        """Return None if a broker that has no record of the erasure can get none either, and has stored its stamp."""
+        if state.leader < 0:
+            return Obstacle(ObstacleKind.NO_LEADER, "waits until the partition has a leader")
+        if not isinstance(replica, Leader) and not self._has_leader_reported(state):
+            return working(f"waits for the leader, broker {state.leader}")
+        # A response that the leader has sent before its pass may still be on its way.
+        if replica is not None and replica.log.end < self._awaited_end(replica, state):
+            return Obstacle(ObstacleKind.BEHIND, f"has copied the log only up to offset {replica.log.end}")
+        if not self._stamps.raise_to(self._partition, ErasureStamp(state.leader_epoch, self._erasures.number)):
+            return working("is storing that it has no erased records")
+        return None
