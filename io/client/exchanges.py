@@ -40,6 +40,12 @@ from odradek.core.wire.configs import (
     ListConfigResourcesResponse,
 )
 from odradek.core.wire.consumer_groups import ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse
+from odradek.core.wire.erasure import (
+    DescribeErasuresRequest,
+    DescribeErasuresResponse,
+    EraseRecordsRequest,
+    EraseRecordsResponse,
+)
 from odradek.core.wire.features import UpdateFeaturesRequest, UpdateFeaturesResponse
 from odradek.core.wire.fetch import FetchRequest, FetchResponse
 from odradek.core.wire.group_history import DescribeGroupHistoryRequest, DescribeGroupHistoryResponse
@@ -213,6 +219,10 @@ class Ask(Protocol):
     def __call__(self, body: RestoreTopicsRequest, **how: Unpack[Options]) -> RestoreTopicsResponse: ...
     @overload
     def __call__(self, body: EmptyTrashRequest, **how: Unpack[Options]) -> EmptyTrashResponse: ...
+    @overload
+    def __call__(self, body: EraseRecordsRequest, **how: Unpack[Options]) -> EraseRecordsResponse: ...
+    @overload
+    def __call__(self, body: DescribeErasuresRequest, **how: Unpack[Options]) -> DescribeErasuresResponse: ...
     @overload
     def __call__(self, body: ListOffsetsRequest, **how: Unpack[Options]) -> ListOffsetsResponse: ...
     @overload

@@ -33,6 +33,7 @@ if TYPE_CHECKING:
         acls,
         cluster,
         configs,
+        erasure,
         groups,
         lag,
         logs,
@@ -47,7 +48,7 @@ if TYPE_CHECKING:
     )
 else:
     acls, cluster, configs, groups, lag = map(_Module, ("acls", "cluster", "configs", "groups", "lag"))
-    logs, offsets, partitions, quotas = map(_Module, ("logs", "offsets", "partitions", "quotas"))
+    erasure, logs, offsets, partitions, quotas = map(_Module, ("erasure", "logs", "offsets", "partitions", "quotas"))
     share_groups, tokens, topics, txns, users = map(_Module, ("share_groups", "tokens", "topics", "txns", "users"))
 
 
@@ -66,6 +67,11 @@ class AdminMethods:
     reassign = partitions.reassign
     reassignments = partitions.reassignments
     elect = partitions.elect
+
+    erasure_counters = erasure.erasure_counters
+    erase_records = erasure.erase_records
+    erasure_statuses = erasure.erasure_statuses
+    wait_for_erasures = erasure.wait_for_erasures
 
     groups_by_broker = groups.groups_by_broker
     describe_group = groups.describe_group
