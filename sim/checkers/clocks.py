@@ -14,6 +14,7 @@ from odradek.core import effects as ef
 from odradek.core import events as ev
 from odradek.core.base.notes import TRANSACTIONAL_ID_EXPIRED
 from odradek.core.config.values import BrokerConfig
+from odradek.core.maintenance.compaction.job import CleaningJob
 from odradek.core.types import MS, Instant
 from odradek.sim.world import Violation, World
 from odradek.sim.world.disturbances import DISK, NEVER_DISTURBED, Part
@@ -81,8 +82,9 @@ class ClockFaults:
         if not self.must_wait(host):
             return
         for effect in effects:
-            if type(effect) is ef.Clean or (type(effect) is ef.Note and effect.text == TRANSACTIONAL_ID_EXPIRED):
-                what = "begins a compaction" if type(effect) is ef.Clean else "expires a transactional id"
+            compacts = type(effect) is ef.Clean and isinstance(effect.job, CleaningJob)
+            if compacts or (type(effect) is ef.Note and effect.text == TRANSACTIONAL_ID_EXPIRED):
+                what = "begins a compaction" if compacts else "expires a transactional id"
                 left_ms = (process.must_wait_until - self._world.now) // MS
                 raise Violation("JumpDelaysExpiry", f"{host.name} {what} {left_ms} ms before its wait is over")
 

@@ -1,130 +1,125 @@
-"""This checker searches the simulated disks for the records of erased topics.
+"""This checker compares the erasure of records with the bytes of all simulated disks and of the bucket.
 
-A workload gives each record a unique *mark*. The checker notes to which topics the nodes have appended each mark, and
-then looks for the bytes in every file, whatever its name: in the page cache and on the platter.
+A client gives each record that it will erase a unique *mark*. The invariants are those of `specs/Erasure.tla`.
 
-Invariant (ErasedIsGone): once the cluster has settled, no disk has a record of an erased topic after `ERASURE_MS`. The
-manual makes one exception: a node that knows of the deletion only from a snapshot of the metadata keeps the records in
-its trash, until their time is over or an operator erases them. The same holds for a node that has lost its note of the
-deletion, but only if the world ended its process before it had the time to store that note.
+`NoCopyIsLeft`: once the metadata confirms an erasure, none of its marks is in any file, in the page cache or on the
+platter, or in the bucket. A snapshot that the world puts back excuses the marks that were requested before. A broker
+that is not registered at the confirmation is out of reach.
+
+`OthersAreKept`: when a replica swaps in a rewritten segment, that lacks only requested records and deleted ones. The
+account checks the same for the records that the leader serves at the end.
 """
 
-import re
-from collections.abc import Collection, Iterable
-from typing import Final
+from typing import Final, NamedTuple
 
 from odradek.core import effects as ef
 from odradek.core import events as ev
-from odradek.core.controller.state.records import TopicRecord
-from odradek.core.kernel.lifecycle import Stage
-from odradek.core.log.files.tokens import Appended
-from odradek.core.log.files.trash_names import TOPICS_FILE
-from odradek.core.metadata.metadata_log import MetadataLog, known_topics
-from odradek.core.metadata.snapshots import SnapshotStored
-from odradek.core.types import MS, FileName, Instant, TopicId
-from odradek.sim.world.disk import Disk
-from odradek.sim.world.disturbances import DISK, Part
+from odradek.core.controller.state.erasure_records import NO_ERASURES
+from odradek.core.features.erasure.controller import era_of
+from odradek.core.features.erasure.rewriting import ErasureJob
+from odradek.core.log.files.tokens import Copied
+from odradek.core.log.segments.segment import log_file
+from odradek.core.types import TopicPartition
+from odradek.sim.checkers.account.evidence import Evidence
+from odradek.sim.checkers.account.stored import records_in
+from odradek.sim.checkers.deleted_topics import files_with
+from odradek.sim.world import Violation
 from odradek.sim.world.host import Host
 
-RULE: Final = "ErasedIsGone"
+NO_COPY: Final = "NoCopyIsLeft"
+OTHERS_KEPT: Final = "OthersAreKept"
 
-ERASURE_MS: Final = 40_000
-"""This is less than the minute that the manual promises, because simulated disks are small."""
-
-STORING_MS: Final = 10_000
-"""The time in which an undisturbed node must have stored that a topic was deleted."""
-
-_MARK: Final = re.compile(rb"<erase \d+>")
+SEARCHED: Final = "confirmed erasures whose marks were searched"
+COMPARED: Final = "rewritten segments compared with their inputs"
 
 
-def mark(number: int) -> bytes:
-    """Return the mark with this number."""
-    return b"<erase %d>" % number
+class AcceptedErasure(NamedTuple):
+    """An erasure to which a client has got a number."""
+
+    partition: TopicPartition
+    era: bytes
+    number: int
+    marks: tuple[bytes, ...]
+    restores: int
+    """How often a disk had returned from a snapshot when the client sent the request."""
 
 
-def files_with(disk: Disk, contents: Collection[bytes]) -> list[FileName]:
-    """Return the files in which one of these byte strings can be read, now or after a power cut."""
-    return [
-        name
-        for name, file in disk.files.items()
-        if any(content in data for data in (file.cache, file.platter) if data for content in contents)
-    ]
+class ErasedRecords:
+    """The `Watcher` that knows what the clients have requested."""
 
+    def __init__(self, evidence: Evidence) -> None:
+        self._evidence = evidence
+        self.requested: set[bytes] = set()
+        """The values of the records that a request has named by their offsets, whatever its response."""
+        self.unconfirmed: list[AcceptedErasure] = []
+        self._confirmed: list[tuple[AcceptedErasure, list[Host]]] = []
+        """Each with the machines that the confirmation covers."""
+        self.restores = 0
+        self._applied = 0
+        self._jobs: dict[str, ErasureJob] = {}
 
-class Erasures:
-    """The watcher that knows the topics of each mark, and which nodes have missed which deletions."""
+    def disk_restored(self) -> None:
+        """Note that a disk returns from a snapshot."""
+        self.restores += 1
 
-    def __init__(self, keeps_deleted_topics: bool) -> None:
-        self._keeps_deleted_topics = keeps_deleted_topics
-        self._topics_by_mark: dict[bytes, set[TopicId]] = {}
-        """A request that names its topic may reach a later topic with that name, so a mark may be in several."""
-        self.topics: dict[TopicId, None] = {}
-        """The topics that have marks."""
-        self.missed: dict[str, set[TopicId]] = {}
-        """By host, the topics whose deletion a snapshot has hidden from it."""
-        self._seen_deleted: dict[str, set[TopicId]] = {}
-        """By host, the deleted topics that its process has seen. A host is missing until its metadata is read."""
-        self._gone_since: dict[str, dict[TopicId, Instant | None]] = {}
-        """By host, the topics that its process has known, each with the time since which the metadata lacks it."""
-        self._must_remember: dict[str, set[TopicId]] = {}
-        """By host, the topics whose deletion a process has had the time to store."""
+    def began(self, host: Host) -> None: ...
 
-    def marks_of(self, erased: Iterable[TopicId]) -> list[bytes]:
-        """Return the marks that no topic other than these has."""
-        topics = set(erased)
-        return [found for found, owners in self._topics_by_mark.items() if owners <= topics]
-
-    def began(self, host: Host) -> None:
-        self._seen_deleted.pop(host.name, None)
-        self._gone_since[host.name] = {}
+    def dies(self, host: Host, power: bool) -> None: ...
 
     def stepped(self, host: Host, event: ev.Event, effects: list[ef.Effect]) -> None:
+        if type(event) is ev.Done and type(event.then) is Copied and (job := self._jobs.pop(host.name, None)):
+            self._compare(host, job)
         for effect in effects:
-            if type(effect) is ef.Append and type(effect.then) is Appended:
-                for found in _MARK.findall(b"".join(effect.chunks)):
-                    topic_id = bytes.fromhex(effect.then.name.partition("-")[0])
-                    self._topics_by_mark.setdefault(found, set()).add(topic_id)
-                    self.topics[topic_id] = None
-        if host.node is None or host.node.stage not in (Stage.JOINING, Stage.SERVING, Stage.STOPPING):
+            if type(effect) is ef.Clean:
+                self._jobs.pop(host.name, None)
+                if isinstance(effect.job, ErasureJob):
+                    self._jobs[host.name] = effect.job
+        if self.unconfirmed and self._applied != self._evidence.applied:
+            self._applied = self._evidence.applied
+            self.note_confirmations()
+
+    def _compare(self, host: Host, job: ErasureJob) -> None:
+        """Compare the output of a pass with its input, which is removed only after the swap is in the journal."""
+        assert host.node is not None
+        [(name, summary)] = job.inputs
+        log, files = host.node.store.logs.get(job.name), host.disk.files
+        segment = None if log is None else log.segment_at(summary.base)
+        if segment is None or segment.revision != job.revision:
             return
-        metadata = host.node.broker.metadata
-        if host.name not in self._seen_deleted:
-            self._started(host, metadata)
-        self._note_deletions(host, metadata)
-        seen = self._seen_deleted[host.name]
-        seen.update(metadata.image.trash)
-        is_fetched = type(event) is ev.Done and type(event.then) is SnapshotStored and event.then.fetched
-        if is_fetched and self._keeps_deleted_topics:
-            self.missed.setdefault(host.name, set()).update(self.topics.keys() - seen - _named_in(metadata))
+        old, new = files[name], files[log_file(job.name, summary.base, job.revision)]
+        if old.corruptions or new.corruptions:
+            return
+        host.world.count(COMPARED)
+        for record in records_in(bytes(old.cache or b"")) - records_in(bytes(new.cache or b"")):
+            if record.offset >= job.start and record.value not in self.requested:
+                raise Violation(OTHERS_KEPT, f"{host.name} erases offset {record.offset} of {job.name} unasked")
 
-    def _note_deletions(self, host: Host, metadata: MetadataLog) -> None:
-        gone_since = self._gone_since[host.name]
-        for topic in self.topics:
-            if topic in metadata.image.topics_by_id or topic in metadata.image.trash:
-                gone_since[topic] = None
-            elif topic in gone_since and gone_since[topic] is None:
-                gone_since[topic] = host.world.now
+    def note_confirmations(self) -> None:
+        """Search for the marks of the erasures that the newest metadata confirms."""
+        image = self._evidence.image
+        for erasure in list(self.unconfirmed):
+            state = image.erasures.get(erasure.partition, NO_ERASURES)
+            if erasure.era != era_of(image, erasure.partition) or erasure.number <= state.abandoned:
+                self.unconfirmed.remove(erasure)
+            elif erasure.number <= state.confirmed.number:
+                self.unconfirmed.remove(erasure)
+                hosts = [host for host in self._evidence.hosts.values() if host.plan.node_id in image.brokers]
+                self._confirmed.append((erasure, hosts))
+                self._search(erasure, hosts)
 
-    def _started(self, host: Host, metadata: MetadataLog) -> None:
-        """Note the topics of which the disk of a starting node has no trace, except perhaps for their records."""
-        self._seen_deleted[host.name] = set(metadata.image_with_uncommitted(elections=False).trash)
-        table = host.disk.read(TOPICS_FILE, 0, 1 << 20) or b""
-        known = known_topics(metadata).keys() | metadata.image.trash.keys()
-        unknown = [topic for topic in self.topics if topic not in known and topic.hex().encode() not in table]
-        on_disk = [topic for topic in unknown if files_with(host.disk, self.marks_of([topic]))]
-        self.missed.setdefault(host.name, set()).update(set(on_disk) - self._must_remember.get(host.name, set()))
+    def search_again(self) -> None:
+        """Check that no mark of a confirmed erasure has come back."""
+        for erasure, hosts in self._confirmed:
+            self._search(erasure, hosts)
 
-    def dies(self, host: Host, power: bool) -> None:
-        """Note the deletions that the process has known for long enough while the world left it alone."""
-        calm_from = host.world.disturbances.left_alone_since([host.name], [Part.PROCESS, *DISK])
-        for topic, since in self._gone_since.pop(host.name, {}).items():
-            if since is not None and host.world.now - max(since, calm_from) > STORING_MS * MS:
-                self._must_remember.setdefault(host.name, set()).add(topic)
-
-
-def _named_in(metadata: MetadataLog) -> set[TopicId]:
-    """Return the topics of the snapshot that a node has just fetched, whether they are in its trash or not."""
-    if metadata.snapshots.arrived is None:  # The node has installed it in the same step.
-        return metadata.image.topics_by_id.keys() | metadata.image.trash.keys()
-    records = metadata.snapshots.arrived[1].records
-    return {bytes(record.topic_id) for record in records if isinstance(record, TopicRecord)}
+    def _search(self, erasure: AcceptedErasure, hosts: list[Host]) -> None:
+        if erasure.restores != self.restores:
+            return
+        self._evidence.world.count(SEARCHED)
+        for host in hosts:
+            objects = {} if host.bucket is None else host.bucket.objects
+            places = [f"{host.name} {file}" for file in files_with(host.disk, erasure.marks)]
+            places += [name for name, data in objects.items() if any(mark in data for mark in erasure.marks)]
+            if places:
+                what = f"erasure {erasure.number} of partition {erasure.partition.partition} is confirmed"
+                raise Violation(NO_COPY, f"{what}, but one of {erasure.marks} is in {', '.join(places)}")

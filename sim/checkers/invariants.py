@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from typing import NamedTuple
 
 from odradek.core import effects as ef
-from odradek.core.base.notes import REPLICA_MISSED_TOMBSTONES
+from odradek.core.base.notes import REPLICA_MISSED_ERASURES, REPLICA_MISSED_TOMBSTONES
 from odradek.core.controller.state.image import Image
 from odradek.core.log.config import Durability
 from odradek.core.log.partition.log import Log
@@ -68,7 +68,7 @@ class Marks:
 
     def noted(self, note: ef.Note) -> None:
         """Forget a log that its follower has emptied, to copy it again."""
-        if note.text == REPLICA_MISSED_TOMBSTONES:
+        if note.text in (REPLICA_MISSED_TOMBSTONES, REPLICA_MISSED_ERASURES):
             self.logs.pop(note.fields["log"], None)
 
 

@@ -64,9 +64,10 @@ once."""
 def fits(plan: Plan) -> bool:
     """Return whether mirroring can be added to a plan. The plan must not have the workloads `access` or `logins`,
     because the mirror does not log in. Nor may its faults silently damage data, which would leave nothing to compare
-    the copy with. A return to a snapshot can cost committed records, which `Mirror.tla` assumes to last."""
+    the copy with. A return to a snapshot can cost committed records, which `Mirror.tla` assumes to last. So can
+    an erasure."""
     is_compared = not plan.beyond and all(fault.kind != RESTORE_SNAPSHOT for fault in plan.faults)
-    return is_compared and not {"access", "logins"} & set(plan.workloads)
+    return is_compared and not {"access", "erasure", "logins"} & set(plan.workloads)
 
 
 def extend(plan: Plan, rng: Random) -> Plan:

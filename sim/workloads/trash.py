@@ -53,7 +53,7 @@ EXPIRED_READ: Final = "entries of retention read from the trash"
 def fits(plan: Plan) -> bool:
     """The workload needs the newest feature level, no loss of committed records, and its own `log.trash.ms`. It loses
     no disk (see `extend`)."""
-    return not (plan.beyond or {"erasure", "lost-disks", "operator", "upgrade"} & set(plan.workloads))
+    return not (plan.beyond or {"deleted-topics", "lost-disks", "operator", "upgrade"} & set(plan.workloads))
 
 
 def extend(plan: Plan, rng: Random) -> Plan:

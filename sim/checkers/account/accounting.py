@@ -12,6 +12,7 @@ from functools import cache, partial
 from typing import Any, Final
 
 from odradek.core.records.batch import parse
+from odradek.core.wire.erasure import EraseRecordsRequest
 from odradek.core.wire.fetch import FetchRequest
 from odradek.core.wire.offsets import DeleteRecordsRequest
 from odradek.core.wire.produce import PartitionProduceResponse, ProduceRequest
@@ -72,6 +73,9 @@ class Account:
             for partition, offset in self._deletions_in(request):
                 partition.deletions.request(offset)
                 partition.is_given_up |= offset == KEEP_LOCAL
+        elif type(request) is EraseRecordsRequest:
+            if erased_from := self.evidence.by_log.get(f"{bytes(request.topic_id).hex()}-{request.partition_index}"):
+                erased_from.deletions.erased.update(span.first for span in request.ranges)
         elif type(request) is EmptyTrashRequest:
             for partition in filter(None, map(self.evidence.by_log.get, request.paths)):
                 partition.is_given_up = True

@@ -1,4 +1,5 @@
-"""This module decides whether a rule allows the deletion of a record: DeleteRecords, retention or compaction.
+"""This module decides whether a rule allows the deletion of a record: DeleteRecords, retention, compaction or an
+erasure.
 
 Invariant: a rule is applied to the plan's settings, the clients' requests and the appended bytes. The log start offset
 that a broker reports is never a reason by itself.
@@ -33,6 +34,8 @@ class Deletions:
         self.requests_for_all = 0
         """The number of DeleteRecords requests with the offset -1 that may still take effect. That offset means the
         high watermark, so `requested` follows the high watermark while there are any."""
+        self.erased: set[int] = set()
+        """The offsets in EraseRecords requests, whose ranges have one each."""
         self.is_topic_deleted = False
         self._high_watermark = 0
         self.untiered = 0
@@ -138,6 +141,8 @@ class Deletions:
         any node's clock has shown. With `is_at_risk`, a record may have been lost after it replaced this one."""
         if self.is_topic_deleted:
             return "DeleteTopics"
+        if record.offset in self.erased:
+            return "EraseRecords"
         if record.offset < self.start:
             if record.offset < self.requested:
                 return "DeleteRecords"

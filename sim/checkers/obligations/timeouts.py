@@ -28,6 +28,7 @@ OBLIGED: Final[dict[str, str]] = {
     "ScrubFindsDamage": "Scrub",
     "ReadsAreBounded": "Reindexing ResumePoints",
     "ErasedIsGone": "Trash",
+    "ErasureIsConfirmed": "Erasures",
     "RetentionIsUndoable": "RetentionChanges",
     # The quorum and replication
     "NodeServes": "Raft MetadataLog BrokerRegistration ControllerRegistration FirstElection EraOpening",
@@ -60,7 +61,7 @@ OBLIGED: Final[dict[str, str]] = {
 WITHOUT_OBLIGATION: Final[dict[str, str]] = {
     "It is an interface.": "Parked Clocked HostedShard",
     "It is never called, because the request has no time-out.": """SplitCall ProduceTask ListingCall StoreReload
-        EntryRead""",
+        EntryRead EraseRecordsCall""",
     "It only frees memory or descriptors, which no client can observe.": """FetchSessions SeriesExpiry Observations
         ShareShard Descriptors""",
     "It only writes a line or a report for the operator.": """LeaderlessWarning FloodLimiter AuditedRequest LossReports

@@ -11,7 +11,8 @@ the result with the records in the files. The variables of the specification get
     job       the pass in progress; its times count from the start of the run, because TLC's integers have 32 bits
 
 The comparison of a log (its *walk*) begins again from its files after a change that the specification lacks: the log is
-emptied or loses compacted records, a crash interrupts a truncation or moves the start back, or a file is damaged.
+emptied or loses compacted records, an erasure rewrites it, a crash interrupts a truncation or moves the start back, or
+a file is damaged.
 The specification also has a follower, which is not used here: the history checker compares the replicas.
 """
 
@@ -26,6 +27,7 @@ from odradek.core import events as ev
 from odradek.core.base.notes import LOG_COMPACTED
 from odradek.core.log.files.tokens import Appended, Copied
 from odradek.core.log.partition.log import Log
+from odradek.core.maintenance.compaction.job import CleaningJob
 from odradek.core.raft.ports import SnapshotId
 from odradek.core.records.batch import Header, scan
 from odradek.core.records.read import records
@@ -179,6 +181,7 @@ class ReplicaWalk:
         replaced, which shows that the commit journal has made the swap durable."""
         if type(effect) is ef.Clean:
             job = effect.job
+            assert isinstance(job, CleaningJob)
             self._take("Begin", job.inputs[-1][1].next, job.now - EPOCH_WALL_MS, job.horizon - EPOCH_WALL_MS)
             self.first_input = job.inputs[0][0]
         elif type(effect) is ef.Remove and self.pending_swaps and effect.file == self.pending_swaps[0]:
@@ -330,4 +333,7 @@ class Compacting(Tie):
                 walk.abandoned()
         for effect in effects:
             if type(effect) is ef.Remove or (type(effect) is ef.Clean and effect.job.name == name):
+                if type(effect) is ef.Clean and not isinstance(effect.job, CleaningJob):
+                    del walks[name]
+                    return
                 walk.follow_effect(effect)

@@ -91,8 +91,8 @@ class Tied(Tie):
         """The walks of the groups, by the name of their log of `__consumer_offsets`."""
         self.shards: dict[str, dict[ShardHost[Shard], ShardWalk]] = {}
         """By machine: the shards that it had after its last step."""
-        self.compacted: dict[str, None] = {}
-        """The names of the logs that are or were compacted."""
+        self.rewritten: dict[str, None] = {}
+        """The names of the logs that are or were compacted, or have had records to erase."""
         self.serving: dict[str, bool] = {}
         """By machine: whether its current process has finished the recovery of its data directory."""
         self.changed_logs: dict[str, ChangedLogs] = {}
@@ -201,7 +201,7 @@ class Tied(Tie):
         walks = self.logs[host.name]
         for name in names:
             log = node.store.logs.get(name)
-            if log is None or self._is_compacted(host, log):
+            if log is None or self._is_rewritten(host, log):
                 continue
             replica = node.broker.replicas.by_log.get(name)
             if name in self.producers and self.watch.recoveries[host.name].evictions.has_any(name):
@@ -255,12 +255,12 @@ class Tied(Tie):
         if writers.walk is not None and replica is not None:
             writers.stepped(log, replica.high_watermark, [item.header for item in new], gone)
 
-    def _is_compacted(self, host: Host, log: Log) -> bool:
-        """Whether the log is or has been compacted. Such a log is checked against `Compaction`, even after its policy
-        has changed."""
-        if host.worker is not None and log.config.compaction is not None:
-            self.compacted[log.name] = None
-        return log.name in self.compacted
+    def _is_rewritten(self, host: Host, log: Log) -> bool:
+        """Whether the log is or has been compacted, or has had records to erase. The former is checked against
+        `Compaction`, even after its policy has changed, and the latter by `checkers/erasure.py`."""
+        if host.worker is not None and (log.config.compaction is not None or log.has_records_to_erase):
+            self.rewritten[log.name] = None
+        return log.name in self.rewritten
 
     def _new_walk(self, host: Host, log: Log, replica: Leader | Follower | None, effects: list[ef.Effect]) -> LogWalk:
         """Return the checker for a log that is seen for the first time. That of a single node is compared only if
