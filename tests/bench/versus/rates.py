@@ -192,8 +192,10 @@ def measure(java: JavaClient, options: Namespace) -> str:
 
 
 def summary(found: Results, names: list[str]) -> Iterator[str]:
-    """For each comparison, the worst and the median ratio over all loads."""
+    """For each comparison, the worst and the median ratio over all loads, if each has one."""
     for name, baseline in comparisons(names):
+        if any(objection(baseline, by_side[baseline]) for by_side in found.values()):
+            continue
         rates, times = {}, {}
         for load, by_side in found.items():
             pairs = list(zip(by_side[name], by_side[baseline], strict=True))
