@@ -72,6 +72,9 @@ class NoteKind(StrEnum):
     READ_BELOW_START = "read-below-start"
     """A consumer has requested deleted records.  Numbers: its `offset`, and the log's `start` and `end`.  The amount
     counts each missed offset once."""
+    RESET_SKIPPED = "reset-skipped"
+    """After `READ_BELOW_START`, the consumer has gone on beyond the start of the log, as `auto.offset.reset=latest`
+    does.  Numbers: the offsets `first` and `end` that it has skipped.  The amount counts offsets."""
     READ_BEYOND_END = "read-beyond-end"
     """A consumer has requested an offset that the log has not reached.  Numbers: `offset`, `start`, `end`."""
 

@@ -19,7 +19,7 @@ Invariant: a position is either in `FetchPositions.changed`, or its result is cu
 from collections import deque
 from collections.abc import Iterator
 from itertools import filterfalse
-from operator import attrgetter
+from operator import attrgetter, itemgetter
 from struct import Struct
 from typing import Any, Final, Protocol
 
@@ -39,6 +39,7 @@ INDEX_BYTES: Final = 4
 
 _SIZE_AND_CORRELATION_ID: Final = Struct(">ii")
 _result_of: Final = attrgetter("result")
+_index_of: Final = itemgetter(slice(INDEX_BYTES))
 
 Splice = tuple[int, int, bytes, list[Any], int]
 """A replacement of bytes in the entry of a topic, for one response: `(start, end, prefix, inserted, inserted_bytes)`.
@@ -50,6 +51,16 @@ class PositionWaiter(Protocol):
 
     def position_changed(self, position: Position, replica: Leader | Follower, out: Out) -> None:
         """Handle a position that was idle until its replica reported a change."""
+
+
+class PositionHistory(Protocol):
+    """What remembers the partitions that a consumer has named before, and leaves out now."""
+
+    def position_added(self, key: Key) -> None:
+        """Handle a partition that the new request names, and the previous one did not."""
+
+    def position_omitted(self, key: Key, offset: Offset) -> None:
+        """Handle a partition that the previous request named with this offset, and the new one does not."""
 
 
 class Position(CachedPartition):
@@ -107,8 +118,8 @@ class TopicPositions:
     """
 
     __slots__ = (
-        "_by_bytes", "_cells", "_field", "_first_cell", "_head", "_id", "_name", "_position_row", "_result_row",
-        "_splitter", "changed", "count", "entry", "owner", "splices", "traffic",
+        "_by_bytes", "_cells", "_field", "_first_cell", "_head", "_id", "_name", "_position_row", "_requested",
+        "_result_row", "_splitter", "changed", "count", "entry", "owner", "splices", "traffic",
     )  # fmt: skip
 
     def __init__(self, owner: FetchPositions, field: bytes) -> None:
@@ -125,6 +136,8 @@ class TopicPositions:
         self._position_row = bytearray()
         """The encoded positions, in the order of their cells. The next row has their results."""
         self._result_row = bytearray()
+        self._requested = b""
+        """The positions as the last request had them. Those in the row may have advanced since."""
         self._first_cell = 0
         """The cell of the position with which the last request began."""
         self.changed: dict[Position, None] = {}
@@ -140,6 +153,7 @@ class TopicPositions:
         self.entry = None
         if len(positions) != len(self._position_row) or not self._rotate(positions):
             self._rearrange(positions)
+        self._requested = positions
 
     def _rotate(self, positions: bytes) -> bool:
         """Adopt a request that is a rotation of the rows, and has new bytes only for changed positions. For any other
@@ -191,6 +205,8 @@ class TopicPositions:
             added = Position(self, key, requested, encoded)
             self._by_bytes[encoded] = self.owner.session.cached[key] = added
             added.mark_changed()
+            if self.owner.history is not None:
+                self.owner.history.position_added(key)
         elif position.encoded in self._cells:
             raise WireError("a partition is named twice")
         else:
@@ -206,8 +222,13 @@ class TopicPositions:
         position.encoded = encoded
 
     def _forget_positions_without_cells(self) -> None:
+        layout, history = self.owner.layout, self.owner.history
+        requested = layout.splitter(len(self._requested) // layout.position_bytes).unpack(self._requested)
+        by_index = dict(zip(map(_index_of, requested), requested, strict=True))
         for encoded in list(filterfalse(self._cells.__contains__, self._by_bytes)):
             position = self._by_bytes.pop(encoded)
+            if history is not None:
+                history.position_omitted(position.key, layout.decode_position(by_index[_index_of(encoded)]).fetch_offset)
             position.mark_changed()
             del self.changed[position], self.owner.changed[position.key], self.owner.session.cached[position.key]
         # A dict keeps the memory of deleted items, which the budget no longer counts. Its copy does not.
@@ -297,10 +318,11 @@ class TopicPositions:
 class FetchPositions:
     """The positions in the last fetch of one connection."""
 
-    __slots__ = ("_entries", "_plain_fields", "by_topic", "changed", "layout", "session", "topics", "waiter")
+    __slots__ = ("_entries", "_plain_fields", "by_topic", "changed", "history", "layout", "session", "topics", "waiter")
 
-    def __init__(self, layout: FullFetchLayout) -> None:
+    def __init__(self, layout: FullFetchLayout, history: PositionHistory) -> None:
         self.layout = layout
+        self.history: PositionHistory | None = history
         self.session = FetchSession(NO_SESSION, layout.by_id)
         """A session without an id, through which the general path sees the fetch. Its `cached` has all positions."""
         self.topics: dict[bytes, TopicPositions] = {}
@@ -352,7 +374,8 @@ class FetchPositions:
                 yield (name, topic_id, requested.partition), requested.fetch_offset
 
     def clear(self) -> None:
-        """Forget all positions."""
+        """Forget all positions, and report none of them to the history."""
+        self.history = None
         self.update([], {})
 
     def changed_in_order(self) -> dict[Key, CachedPartition]:

@@ -2,8 +2,8 @@
 
 The fast paths of Fetch keep these offsets anyway, in the fetch session or in the positions of a consumer without one,
 and so do no work for this. The general path adds what they lack: whose fetch session it is, the offsets of a fetch that
-nothing else remembers, and those that a session forgets. The Java consumer takes a partition out of its session for as
-long as it has records of it to process.
+nothing else remembers, and those that a consumer has left out of its later fetches. The Java consumer and aiokafka leave
+a partition out for as long as they have records of it to process.
 
 Invariant: a connection keeps at most `KEPT_MAX` offsets of its own.
 """
@@ -31,7 +31,7 @@ FetchedOffset = tuple[Key, Offset, Instant]
 class LastFetch:
     """What the general path has recorded of the fetches on one connection."""
 
-    __slots__ = ("_begun", "_kept", "is_partial", "session_id")
+    __slots__ = ("_begun", "_kept", "is_partial", "out_of_range", "session_id")
 
     def __init__(self) -> None:
         self.session_id = 0
@@ -42,6 +42,8 @@ class LastFetch:
         """Whether an offset was dropped, so that the absence of a partition proves nothing."""
         self._begun: set[TopicPartition] = set()
         """The partitions that the connection has fetched at a valid offset. It is filled only with `emulate.kafka`."""
+        self.out_of_range: tuple[TopicPartition, ...] = ()
+        """The partitions whose last fetch was below the log start offset. The next one shows what a reset skips."""
 
     def is_first(self, partition: TopicPartition) -> bool:
         """Whether a fetch of this partition is the connection's first, and must be reported to the features."""
@@ -60,7 +62,7 @@ class LastFetch:
             for index in topic.partitions:
                 key = (topic.topic, topic.topic_id, index)
                 if key in session.cached:
-                    self._keep(key, session.cached[key].partition.fetch_offset, session.last_used_at)
+                    self.keep(key, session.cached[key].partition.fetch_offset, session.last_used_at)
 
     def record(self, session: FetchSession, now: Instant) -> None:
         """Record a fetch. A `session` without an id ends with it."""
@@ -68,15 +70,22 @@ class LastFetch:
         if not session.id:
             self.is_partial |= len(session.cached) > KEPT_MAX
             for key, cached in islice(session.cached.items(), KEPT_MAX):
-                self._keep(key, cached.partition.fetch_offset, now)
+                self.keep(key, cached.partition.fetch_offset, now)
 
-    def _keep(self, key: Key, offset: Offset, at: Instant) -> None:
+    def keep(self, key: Key, offset: Offset, at: Instant) -> None:
+        """Keep the last fetch of a partition, which nothing else remembers."""
         kept = self._kept
         if kept.pop(key, None) is None and len(kept) >= KEPT_MAX:
             del kept[next(iter(kept))]
             self.is_partial = True
         if len(key[0]) <= TOPIC_CHARS_MAX:
             kept[key] = (offset, at)
+
+    def release(self, key: Key) -> None:
+        """Drop the offset of a partition, because the positions of the fast path have it again."""
+        if self._kept.pop(key, None) is not None and not self._kept:
+            self._kept = {}  # An emptied dict keeps its memory.
+            self.is_partial = False
 
     def offsets(self, sessions: FetchSessions) -> Iterator[FetchedOffset]:
         """Yield the known offsets. A partition may occur twice."""

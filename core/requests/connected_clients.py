@@ -79,7 +79,7 @@ def fetches(broker: Broker, sender: Session, request: DescribeNodeStateRequest, 
             listed.append({**_identity(session)._asdict(), "offsets": entries})
         elif offsets:
             is_partial = True
-        is_partial |= session.last_fetch.is_partial and session.sessionless_fetch is None
+        is_partial |= session.last_fetch.is_partial
     return _encoded({"consumers": listed, "partial": is_partial, "next": following})
 
 

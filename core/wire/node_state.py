@@ -15,6 +15,7 @@ NOTES = 0
 PROGRESS = 1
 FETCHES = 2
 CONNECTIONS = 3
+TAILS = 4
 
 PROGRESS_GROUPS_MAX = 100
 
@@ -26,8 +27,9 @@ class DescribeNodeStateRequest:
     With `about_clients`, the response has the node's notes about clients instead: those about `topics` (None: all),
     about `groups`, and about neither.  With `include_writers` it also has the recent writers of these topics.
 
-    Another `subject` replaces the notes: the `PROGRESS` of the `groups`, the last `FETCHES` of the consumers of the
-    `topics`, or the node's `CONNECTIONS`. The last two come in pages, each of which begins at `first_connection`.
+    Another `subject` replaces the notes: the `PROGRESS` of the `groups`, the `TAILS` of the logs of the `topics`, the
+    last `FETCHES` of their consumers, or the node's `CONNECTIONS`. The last two come in pages, each of which begins at
+    `first_connection`.
     """
 
     about_clients: bool = boolean(since=ABOUT_CLIENTS_SINCE)

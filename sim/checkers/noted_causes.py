@@ -45,6 +45,7 @@ CAUSES: Final[Mapping[str, Sequence[ApiKey]]] = {
         ApiKey.END_TXN,
     ),
     NoteKind.READ_BELOW_START: (ApiKey.FETCH,),
+    NoteKind.RESET_SKIPPED: (ApiKey.FETCH,),
     NoteKind.READ_BEYOND_END: (ApiKey.FETCH,),
     NoteKind.MEMBER_REPLACED: _JOINS,
     NoteKind.MEMBER_REMOVED: _JOINS,
@@ -155,6 +156,8 @@ class NotedCauses:
         causes = self._sent_by(note, CAUSES.get(kind))
         if kind in (NoteKind.READ_BELOW_START, NoteKind.READ_BEYOND_END):
             causes = (request for request in causes if (note["partition"], numbers["offset"]) in _positions(request))
+        if kind == NoteKind.RESET_SKIPPED:
+            causes = (request for request in causes if (note["partition"], numbers["end"]) in _positions(request))
         return "" if any(True for _ in causes) else "that client has sent no request that could cause it"
 
     def _sent_by(self, entry: Fields, keys: Sequence[ApiKey] | None) -> Iterator[ReceivedRequest]:
@@ -211,7 +214,7 @@ def check_rights(reader: str, groups: Sequence[str], document: Fields, has_right
             return False
         if not note["host"] or note["group"] or (note["transactional_id"] and not note["topic"]):
             return True
-        is_consumer = note["kind"] in (NoteKind.READ_BELOW_START, NoteKind.READ_BEYOND_END) or note["reason"] in (
+        is_consumer = CAUSES.get(note["kind"]) == (ApiKey.FETCH,) or note["reason"] in (
             "READ",
             "DESCRIBE",
             "consumer_byte_rate",

@@ -89,7 +89,7 @@ class SessionlessFetch:
         self.broker = broker
         self.call = call
         """The last fetch, which may still be in progress."""
-        self.positions = FetchPositions(layout_of(call.version))
+        self.positions = FetchPositions(layout_of(call.version), self)
         self.view = ANY_REPLICA_VIEW
         self._served = served
         self._api = FETCH.to_bytes(2, "big") + call.version.to_bytes(2, "big")
@@ -119,6 +119,16 @@ class SessionlessFetch:
         self.positions.waiter = None
         self.positions.clear()
         self.broker.position_budget.release(self)
+
+    def position_added(self, key: Key) -> None:
+        """See `PositionHistory`."""
+        if (last_fetch := self.call.session.last_fetch) is not None:
+            last_fetch.release(key)
+
+    def position_omitted(self, key: Key, offset: Offset) -> None:
+        """See `PositionHistory`. While a request is adopted, `call` is still the previous one."""
+        if (last_fetch := self.call.session.last_fetch) is not None:
+            last_fetch.keep(key, offset, self.call.received)
 
     # The request -------------------------------------------------------------------------------------------------
 
@@ -242,6 +252,7 @@ class SessionlessFetch:
         high_watermark, start = replica.high_watermark, log.earliest
         # The end of a rebuild of the producer state moves the last stable offset, and is not reported to listeners.
         if log.quarantined or log.rebuild is not None or offset < start or not log.start <= offset <= high_watermark:
+            position.replica = None  # The fetch after a reset must be reported, which `_find_replica` checks.
             return None
         if position.partition.last_fetched_epoch != NO_EPOCH and _diverges(replica, position, offset):
             return None

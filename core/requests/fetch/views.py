@@ -156,6 +156,10 @@ def view_of(broker: Broker, call: Call[FetchRequest]) -> ClientView:
 
 
 def is_first_fetch(broker: Broker, call: Call[FetchRequest], replica: Replica) -> bool:
-    """Whether the features must learn where a consumer begins in this partition. Only the general path reports it."""
+    """Whether it must be reported where a consumer begins in this partition, or where it goes on after its offset was
+    deleted. Only the general path reports that."""
     last_fetch = call.session.last_fetch
-    return broker.metadata.image.emulation.is_on and last_fetch is not None and last_fetch.is_first(replica.partition)
+    return last_fetch is not None and (
+        replica.partition in last_fetch.out_of_range
+        or (broker.metadata.image.emulation.is_on and last_fetch.is_first(replica.partition))
+    )

@@ -14,6 +14,7 @@ from odradek.core.features.groups.context.kinds import CLASSIC, AnyGroup, GroupR
 from odradek.core.features.groups.history import events
 from odradek.core.features.groups.history.histories import ShardHistories
 from odradek.core.features.groups.stored.memory_budget import GroupMemory, empty_weight
+from odradek.core.features.groups.history.progress import MemberOrigin
 from odradek.core.types import Offset, WallMs
 
 if TYPE_CHECKING:
@@ -104,15 +105,15 @@ class GroupTable:
             len(self.groups) * divisor <= self.groups_max and (memory.used + extra_bytes) * divisor <= memory.bytes_max
         )
 
-    def identify(self, group_id: str, member_id: str, user: str) -> None:
-        """Record the principal of a member. Every heartbeat does so, because a new coordinator does not know it."""
+    def identify(self, group_id: str, member_id: str, user: str, at: WallMs) -> None:
+        """Record a heartbeat of a member, and its principal, which a new coordinator does not know."""
         group = self.groups.get(group_id)
         if group is None or member_id not in group.members:
             return
         progress = group.history.progress
-        origin = progress.origin_of(member_id)
-        if origin.user != user and len(user) <= NAME_BYTES_MAX:
-            progress.members[member_id] = origin._replace(user=user)
+        is_new, joined_at = member_id not in progress.members, progress.origin_of(member_id).joined_at
+        progress.members[member_id] = MemberOrigin(joined_at, user if len(user) <= NAME_BYTES_MAX else "", at)
+        if is_new:
             self._weigh_history(group)
 
     def record_moves(self, group: AnyGroup, offsets: dict[tuple[str, int], Offset], at: WallMs) -> None:

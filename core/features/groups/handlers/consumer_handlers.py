@@ -68,7 +68,7 @@ def heartbeat(broker: Broker, call: Call[ConsumerGroupHeartbeatRequest], now: No
             heartbeats.check(ctx, body, call.version)
             shard.check_writable(body.group_id)
             heartbeats.heartbeat(ctx, incoming)
-            shard.table.identify(body.group_id, body.member_id, call.session.principal)
+            shard.table.identify(body.group_id, body.member_id, call.session.principal, now.wall)
         except Refused as refused:
             refuse(step, ticket, _refusal(refused.code, refused.message), refused)
 

@@ -76,7 +76,7 @@ def heartbeat(broker: Broker, call: Call[StreamsGroupHeartbeatRequest], now: Now
         try:
             shard.check_writable(body.group_id)
             accepted.append(heartbeats.heartbeat(shard.context(now, step), incoming))
-            shard.table.identify(body.group_id, body.member_id, call.session.principal)
+            shard.table.identify(body.group_id, body.member_id, call.session.principal, now.wall)
         except Refused as refused:
             refuse(step, ticket, _refusal(refused.code, refused.message), refused)
 

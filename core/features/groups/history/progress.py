@@ -23,6 +23,8 @@ class MemberOrigin(NamedTuple):
     """`NEVER` if the member joined at an earlier coordinator."""
     user: str = ""
     """The member's principal; empty until it has sent a request after its join."""
+    heard_at: int = NEVER
+    """The time of its last heartbeat or SyncGroup."""
 
 
 NO_ORIGIN: Final = MemberOrigin()
