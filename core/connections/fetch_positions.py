@@ -228,7 +228,9 @@ class TopicPositions:
         for encoded in list(filterfalse(self._cells.__contains__, self._by_bytes)):
             position = self._by_bytes.pop(encoded)
             if history is not None:
-                history.position_omitted(position.key, layout.decode_position(by_index[_index_of(encoded)]).fetch_offset)
+                history.position_omitted(
+                    position.key, layout.decode_position(by_index[_index_of(encoded)]).fetch_offset
+                )
             position.mark_changed()
             del self.changed[position], self.owner.changed[position.key], self.owner.session.cached[position.key]
         # A dict keeps the memory of deleted items, which the budget no longer counts. Its copy does not.

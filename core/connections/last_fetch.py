@@ -2,8 +2,8 @@
 
 The fast paths of Fetch keep these offsets anyway, in the fetch session or in the positions of a consumer without one,
 and so do no work for this. The general path adds what they lack: whose fetch session it is, the offsets of a fetch that
-nothing else remembers, and those that a consumer has left out of its later fetches. The Java consumer and aiokafka leave
-a partition out for as long as they have records of it to process.
+nothing else remembers, and those that a consumer has left out of its later fetches. The Java consumer and aiokafka
+leave a partition out for as long as they have records of it to process.
 
 Invariant: a connection keeps at most `KEPT_MAX` offsets of its own.
 """

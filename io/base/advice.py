@@ -10,6 +10,8 @@ import re
 import shlex
 from collections.abc import Sequence
 
+from odradek.io.base.text import shown
+
 RECOMMENDED_COMMAND = re.compile(r"(?<=`)odradek [^`]+(?=`)|(?<=\(see )odradek cluster health[^)]*(?=\))")
 
 CLUSTER_COMMAND = re.compile(
@@ -40,3 +42,8 @@ def with_connection_options(message: str, options: Sequence[Option]) -> str:
         return " ".join([command, *missing])
 
     return RECOMMENDED_COMMAND.sub(completed, message)
+
+
+def escaped(text: str) -> str:
+    """Escape the control characters in a client's text, and the marks by which a recommended command is found."""
+    return shown(text).replace("`", r"\x60").replace("(see odradek", r"\x28see odradek")

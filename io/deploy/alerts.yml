@@ -255,6 +255,14 @@ groups:
         annotations:
           summary: "The consumers of {{ $labels.consumergroup }} make no progress in {{ $value }} partitions."
           runbook: docs/operating/health.md#a-group-has-stalled
+      # The gauge is 0 unless that age keeps rising across the group's commits, and its lag does not shrink.
+      - alert: OdradekGroupFallsBehind
+        expr: max by (cluster, consumergroup) (odradek_group_ageing_seconds{job="odradek-lag"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.consumergroup }} falls behind: a record has waited for {{ $value | humanizeDuration }}."
+          runbook: docs/operating/health.md#a-group-falls-behind
       - alert: OdradekGroupUnreadable
         expr: >-
           max by (cluster, consumergroup) (odradek_group_unreadable{job="odradek-lag"}) > 0
@@ -270,6 +278,13 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $value }} records were deleted before the group {{ $labels.consumergroup }} read them."
+          runbook: docs/operating/health.md#a-group-has-lost-records
+      - alert: OdradekGroupSkippedRecords
+        expr: max by (cluster, consumergroup) (odradek_group_skipped_records{job="odradek-lag"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.consumergroup }} has skipped {{ $value }} records that a reset can still recover."
           runbook: docs/operating/health.md#a-group-has-lost-records
       # While the monitor is down, OdradekHealthNotScraped says so.
       - alert: OdradekLagNotScraped

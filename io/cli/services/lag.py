@@ -134,7 +134,7 @@ class ChangeLog:
         self._problems = report.reading.problems
         self._statuses = {name: self._statuses.get(name, Status.OK) for name in report.groups}
         for name, group in report.groups.items():
-            status = group.overall_status
+            status = group.status
             # It is often too early for a verdict, so a group is logged as unknown only if it cannot be examined.
             if status is not self._statuses[name] and (status or group.unreadable or group.unexamined):
                 self._statuses[name] = status
@@ -160,8 +160,7 @@ def _poll(read_report: Callable[[], Report], pages: LagPages, changes: ChangeLog
 
 def _why(group: GroupLag) -> str:
     """The reason for a group's status, without users, hosts or keys."""
-    worst = group.worst
-    where = f"{worst.place}: " if worst is not None and worst.is_troubled else ""
+    where = f"{culprit.place}: " if (culprit := group.culprit) else ""
     return where + (group.public().reason or MEANING[Status.OK])
 
 

@@ -6,10 +6,11 @@ Invariant: the lines go to standard error, so the output that scripts read keeps
 import sys
 from collections.abc import Iterable, Sequence
 
+from odradek.io.base.advice import escaped
 from odradek.io.base.text import plural
 from odradek.io.cli.shared.terminal import with_connection
 from odradek.io.client.admin.notes import Writer
-from odradek.io.tools.causes.wording import ago, client_named, escaped
+from odradek.io.tools.causes.wording import ago, client_named
 from odradek.io.tools.lag.observation import Observation
 
 WRITERS_MAX = 10

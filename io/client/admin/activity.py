@@ -34,6 +34,8 @@ class MemberOrigin(NamedTuple):
     """By the node's clock, like the times of its notes; `NEVER` if the member joined at an earlier coordinator."""
     user: str
     """Empty if it is not known yet."""
+    silent_ms: int = 0
+    """The time since its last heartbeat; 0 if that is not known."""
 
 
 class GroupActivity(NamedTuple):
@@ -100,7 +102,7 @@ def activity_at(link: Link, groups: Iterable[str]) -> dict[str, GroupActivity]:
 
     def read(document: Mapping[str, Any]) -> dict[str, GroupActivity]:
         clock_offset_ms = int(time() * 1000) - document["now"]
-        return {entry["group"]: _activity(entry, clock_offset_ms) for entry in document["groups"]}
+        return {entry["group"]: _activity(entry, document["now"], clock_offset_ms) for entry in document["groups"]}
 
     batches = together(
         batched(list(groups), node_state.PROGRESS_GROUPS_MAX),
@@ -123,7 +125,7 @@ def hidden_topics_of(client: Client, group: str) -> int:
     return 0 if activity is None else activity.hidden_topics
 
 
-def _activity(entry: Mapping[str, Any], clock_offset_ms: int) -> GroupActivity:
+def _activity(entry: Mapping[str, Any], node_ms: int, clock_offset_ms: int) -> GroupActivity:
     def local(at: int) -> int:
         return NEVER if at == NEVER else at + clock_offset_ms
 
@@ -140,7 +142,10 @@ def _activity(entry: Mapping[str, Any], clock_offset_ms: int) -> GroupActivity:
             left_at=local(seen.left_at),
             visits=tuple(Visit(local(visit[0]), local(visit[1])) for visit in seen.visits),
         )
-    members = {member: MemberOrigin(*origin[:2]) for member, origin in entry["members"].items()}
+    members = {
+        member: MemberOrigin(joined_at, user, node_ms - heard_at[0] if heard_at and heard_at[0] != NEVER else 0)
+        for member, (joined_at, user, *heard_at) in entry["members"].items()  # Release 0.11 reports no heartbeats.
+    }
     changes_at = [local(at) for at in entry["changes_at"]]
     return GroupActivity(partitions, members, changes_at, entry["hidden_topics"])
 
@@ -159,6 +164,18 @@ def fetches_at(link: Link, topics: Iterable[str], groups: Iterable[str]) -> Fetc
 
     pages = list(_pages(link, read, subject=node_state.FETCHES, topics=tuple(topics), groups=tuple(groups)))
     return Fetches([fetch for page in pages for fetch in page.listed], all(page.is_complete for page in pages))
+
+
+def tails_at(link: Link, topics: Iterable[str]) -> dict[TopicPartition, tuple[int, int]]:
+    """Read two offsets of each partition that one broker leads in these topics: the one from which there may be only
+    markers and aborted records, and the last stable offset."""
+
+    def read(document: Mapping[str, Any]) -> dict[TopicPartition, tuple[int, int]]:
+        return {
+            TopicPartition(name, index): (first, stable) for name, index, first, stable, *_ in document["partitions"]
+        }
+
+    return _request(link, read, subject=node_state.TAILS, topics=tuple(topics))
 
 
 def _client_of(fields: Mapping[str, Any]) -> ClientIdentity:

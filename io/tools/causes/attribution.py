@@ -19,6 +19,7 @@ from odradek.io.tools.causes.note_sentences import PRODUCER_QUOTA
 from odradek.io.tools.lag.fetching import Owner, is_same_client
 
 DEPARTURES = (NoteKind.MEMBER_LEFT, NoteKind.MEMBER_REMOVED)
+OUT_OF_RANGE = (NoteKind.READ_BELOW_START, NoteKind.RESET_SKIPPED, NoteKind.READ_BEYOND_END)
 
 
 class ReadingGroup(NamedTuple):
@@ -39,7 +40,7 @@ def is_about_a_consumer(note: ClientNote) -> bool:
         return note.reason not in (PRODUCER_QUOTA, "controller_mutation_rate")
     if note.kind is NoteKind.ACCESS_DENIED:
         return bool(note.topic) and note.reason in ("READ", "DESCRIBE")
-    return note.kind in (NoteKind.READ_BELOW_START, NoteKind.READ_BEYOND_END, NoteKind.LOGIN_FAILED)
+    return note.kind in (*OUT_OF_RANGE, NoteKind.LOGIN_FAILED)
 
 
 def is_sender(member: Member, note: ClientNote, user: str = "") -> bool:

@@ -20,12 +20,15 @@ from odradek.io.tools.causes.note_sentences import LOSS_MS, PER_KIND_MAX, is_ong
 from odradek.io.tools.causes.pending import PendingOffsets
 from odradek.io.tools.causes.wording import client_named
 from odradek.io.tools.groups.rebalances import RECENT_MS, Rebalances, Turnover
+from odradek.io.tools.lag.judge import CRASH_LOOP_VISITS
 from odradek.io.tools.lag.observation import HOLDS_BACK_MEMBERS, Cause, Observation
 from odradek.io.tools.lag.report import GroupLag, PartitionLag
-from odradek.io.tools.lag.verdict import CRASH_LOOP_VISITS, Status
+from odradek.io.tools.lag.verdict import Status
 
 RETURNS_MIN = 2
 """Members keep leaving if this many have joined after another had left."""
+
+NO_PRODUCER = -1
 
 SAMPLE_MIN = 50
 """A key is called hot only among at least this many records."""
@@ -61,8 +64,14 @@ class Transactions(NamedTuple):
 
 
 def stuck_partitions(group: GroupLag) -> list[PartitionLag]:
-    """The partitions in which the group makes no progress, although it has lost no record there."""
-    return [lag for lag in group.partitions.values() if not lag.lost and lag.status in (Status.STALL, Status.STOP)]
+    """The partitions in which the group makes no progress, although records wait and it has lost none there."""
+    return [lag for lag in group.partitions.values() if lag.verdict.is_stuck and lag.lag and not lag.lost]
+
+
+def behind_transactions(group: GroupLag) -> dict[TopicPartition, int]:
+    """The partitions in trouble whose next record an open transaction holds back, with its first offset in each."""
+    held = ((lag.place, lag.age.open_transaction) for lag in group.partitions.values() if lag.is_troubled)
+    return {partition: offset for partition, offset in held if offset is not None}
 
 
 def lone_backlog(group: GroupLag) -> PartitionLag | None:
@@ -117,11 +126,7 @@ def observe(
         found.append(sentences.members_leave(turnover, _outlasted_poll_interval(turnover, notes)))
 
     holds = [observation for observation in found if observation.cause in HOLDS_BACK_MEMBERS]
-    unexplained = [
-        lag
-        for lag in stuck
-        if lag.age.open_transaction is None and not any(observation.concerns(lag.place) for observation in holds)
-    ]
+    unexplained = [lag for lag in stuck if not any(observation.concerns(lag.place) for observation in holds)]
     kept = list(_kept_partitions(unexplained))
     found += kept or _stuck_offsets(group, unexplained, now_ms, members_return=members_return)
     found += _no_commits(group)
@@ -132,15 +137,13 @@ def observe(
 
 
 def _behind_transactions(group: GroupLag, transactions: Transactions, now_ms: int) -> Iterator[Observation]:
-    """A transaction whose id is not known is left to `PartitionLag.meaning`."""
-    by_producer: dict[int, list[PartitionLag]] = {}
-    for lag in group.partitions.values():
-        producer = transactions.producers.get(lag.place)
-        if lag.waits_for_transaction and producer is not None and producer in transactions.by_producer:
-            by_producer.setdefault(producer, []).append(lag)
-    for producer, lags in by_producer.items():
-        partitions, offset = [lag.place for lag in lags], lags[0].age.open_transaction or 0
-        yield sentences.records_behind_transaction(partitions, offset, transactions.by_producer[producer], now_ms)
+    offsets = behind_transactions(group)
+    by_producer: dict[int, list[TopicPartition]] = {}
+    for partition in offsets:
+        by_producer.setdefault(transactions.producers.get(partition, NO_PRODUCER), []).append(partition)
+    for producer, partitions in by_producer.items():
+        transaction = transactions.by_producer.get(producer)
+        yield sentences.records_behind_transaction(partitions, offsets[partitions[0]], transaction, now_ms)
 
 
 def _pending(
@@ -158,10 +161,12 @@ def _pending(
 
 
 def _of_notes(group: GroupLag, notes: Sequence[ClientNote], bounds: LogBounds) -> Iterator[Observation]:
-    """Recent losses are left to `LossLedger`."""
+    """Recent losses, and the records that were skipped after a loss, are left to `losses.py`."""
     subscribed = {partition.topic for member in group.group.members for partition in member.assigned or ()}
     others = [note for note in notes if note.kind not in LOSS_KINDS or note.age_ms > LOSS_MS]
-    for note, observation in observations_of(others, bounds):
+    for note, observation in observations_of(
+        [note for note in others if note.kind is not NoteKind.RESET_SKIPPED], bounds
+    ):
         if observation.cause in (Cause.ACCESS_DENIED, Cause.QUOTA):
             yield _where_it_holds(group, note, observation)
         elif observation.cause is Cause.OFFSETS_EXPIRED and group.group.members and note.topic not in subscribed:

@@ -1,4 +1,5 @@
-"""This module keeps one record of the offsets that a group has lost in each partition.
+"""This module keeps one record of the offsets that a group has lost in each partition, and finds those that a
+reset has skipped after such a loss.
 
 A running consumer commits within seconds after it has jumped over deleted records, and its lag then shows nothing. The
 loss is known from a node's note, or because a reading has found the group's offset below the start of the log. Several
@@ -79,6 +80,8 @@ class _Present(NamedTuple):
     may_have_been_read: bool
     """Whether a member had the partition, and so may have read the records without having committed them yet."""
     is_over: bool
+    since_ms: int
+    """When a reading first showed just these offsets."""
 
 
 class LossLedger:
@@ -99,7 +102,8 @@ class LossLedger:
         unless the verdicts of its partitions say all."""
         name = group.group.name
         before = self._present.pop(name, {})
-        present = {lag.place: _present(lag, group.share) for lag in group.partitions.values() if lag.counts_as_loss}
+        lags = [lag for lag in group.partitions.values() if lag.counts_as_loss]
+        present = {lag.place: _present(lag, before.get(lag.place), group.share, now_ms) for lag in lags}
         past = self._past.pop(name, {})
         for partition, offsets in _passed(before, present, group, all_notes).items():
             past[partition] = past.get(partition, LostOffsets()).with_range(offsets, now_ms)
@@ -116,7 +120,7 @@ class LossLedger:
 
         losses = dict(past)
         for partition, offsets in ahead.items():
-            losses[partition] = past.get(partition, LostOffsets()).with_range(offsets, now_ms)
+            losses[partition] = past.get(partition, LostOffsets()).with_range(offsets, present[partition].since_ms)
         if sum(lost.records for lost in losses.values()) == sum(map(len, ahead.values())):
             return []
         readers = {lost.reader for lost in losses.values()}
@@ -125,9 +129,31 @@ class LossLedger:
         return [sentences.past_loss(records, age_ms, readers.pop() if len(readers) == 1 else "")]
 
 
-def _present(lag: PartitionLag, is_share: bool) -> _Present:
+def _present(lag: PartitionLag, before: _Present | None, is_share: bool, now_ms: int) -> _Present:
     offsets = range(lag.unread_from, lag.unread_from + lag.lost)
-    return _Present(offsets, may_have_been_read=lag.owner is not None and not is_share, is_over=lag.is_loss_over)
+    since_ms = before.since_ms if before is not None and before.offsets == offsets else now_ms
+    return _Present(offsets, lag.owner is not None and not is_share, is_over=lag.is_loss_over, since_ms=since_ms)
+
+
+def skipped_by_resets(
+    group: GroupLag, notes: Iterable[ClientNote], starts: Mapping[TopicPartition, int], now_ms: int
+) -> list[Observation]:
+    """Return the sentence about the records that the group's members have skipped after a loss, unless the group has
+    been reset to them since. In each partition only the last jump counts: what an earlier one skipped is gone."""
+    jumps: dict[TopicPartition, ClientNote] = {}
+    for note in sorted(notes, key=lambda note: -note.age_ms):
+        if note.kind is NoteKind.RESET_SKIPPED and not _had_committed(group, note, note.numbers["end"], now_ms):
+            jumps[TopicPartition(note.topic, note.partition)] = note
+        for change in note.offsets if note.kind is NoteKind.OFFSETS_RESET else ():
+            partition = TopicPartition(note.topic, change.partition)
+            if partition in jumps and change.new < jumps[partition].numbers["end"]:
+                del jumps[partition]
+    if not jumps:
+        return []
+    age_ms = min(note.age_ms for note in jumps.values())
+    skipped = {at: range(jumps[at].numbers["first"], jumps[at].numbers["end"]) for at in sorted(jumps)}
+    found = sentences.skipped_records(group.group.name, skipped, starts, age_ms)
+    return [found if age_ms <= LOSS_MS else found._replace(warns=False, skipped=0, is_recent=False)]
 
 
 def _passed(
@@ -154,12 +180,14 @@ def _proves_a_loss(note: ClientNote, group: GroupLag, now_ms: int) -> bool:
     """A single offset is no loss: it may have held the marker of a transaction."""
     if note.kind not in LOSS_KINDS or note.age_ms > LOSS_MS or note.total <= 1:
         return False
+    return note.kind is not NoteKind.READ_BELOW_START or not _had_committed(group, note, note.numbers["start"], now_ms)
+
+
+def _had_committed(group: GroupLag, note: ClientNote, end: int, now_ms: int) -> bool:
+    """Whether the group had passed `end` before the note. Then another reader looks like its member."""
     lag = group.partitions.get(TopicPartition(note.topic, note.partition))
-    if lag is None or not lag.committed or note.kind is not NoteKind.READ_BELOW_START:
-        return True
-    # A group whose commit was past these offsets beforehand has read them. Another reader looks like its member.
     first_at = now_ms - note.age_ms - (note.last_at - note.first_at)
-    return not (lag.offset >= note.numbers["start"] and lag.progress.moved_at < first_at)
+    return lag is not None and lag.committed and lag.offset >= end and lag.progress.moved_at < first_at
 
 
 def _no_reader_jumped(partition: TopicPartition, notes: NodeNotes) -> bool:

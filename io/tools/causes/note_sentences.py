@@ -9,13 +9,14 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from odradek.core.errors import ErrorCode
+from odradek.io.base.advice import escaped
 from odradek.io.base.text import plural, sized
 from odradek.io.client import TopicPartition
 from odradek.io.client.admin.notes import MAY_BE_COMMIT, NOT_REPLACED, ClientNote, NoteKind
 from odradek.io.tools.causes.former_offsets import NO_BOUNDS, LogBounds, way_back
 from odradek.io.tools.causes.sentences import FUTURE_ADVICE, LOSS_ADVICE, SECONDS_ADVICE
 from odradek.io.tools.causes.timestamps import SECONDS_BELOW
-from odradek.io.tools.causes.wording import ago, client_named, duration, escaped, first_few, how_often
+from odradek.io.tools.causes.wording import ago, client_named, duration, first_few, how_often
 from odradek.io.tools.groups.rebalances import RECENT_MS, REPLACEMENTS_MIN
 from odradek.io.tools.lag.observation import Cause, Observation
 
@@ -243,6 +244,14 @@ def _read_below_start(noted: Noted) -> Observation | None:
     return noted.of_client(Cause.RECORDS_LOST, predicate, LOSS_ADVICE)
 
 
+def _reset_skipped(noted: Noted) -> Observation | None:
+    note = noted.note
+    if is_own_client(note):
+        return None
+    predicate = f"skipped {plural(note.total, 'existing record')} of {noted.where} after a loss, {noted.when}"
+    return noted.of_client(Cause.RECORDS_SKIPPED, predicate, "with auto.offset.reset=earliest, it would skip none")
+
+
 def _read_beyond_end(noted: Noted) -> Observation | None:
     note = noted.note
     if is_own_client(note):
@@ -411,6 +420,7 @@ _SENTENCES: Mapping[NoteKind, Callable[[Noted], Observation | None]] = {
     NoteKind.RECORDS_REJECTED: _records_rejected,
     NoteKind.TRANSACTION_TIMED_OUT: _transaction_timed_out,
     NoteKind.READ_BELOW_START: _read_below_start,
+    NoteKind.RESET_SKIPPED: _reset_skipped,
     NoteKind.READ_BEYOND_END: _read_beyond_end,
     NoteKind.MEMBER_REFUSED: _member_refused,
     NoteKind.COMMIT_REFUSED: _commit_refused,
@@ -430,6 +440,6 @@ _SENTENCES: Mapping[NoteKind, Callable[[Noted], Observation | None]] = {
 
 _LASTING = (
     *(NoteKind.READ_BELOW_START, NoteKind.READ_BEYOND_END, NoteKind.OLD_TIMESTAMPS_DELETED, NoteKind.RETENTION_BLOCKED),
-    *(NoteKind.OFFSETS_RESET, NoteKind.OFFSETS_DELETED, NoteKind.OFFSETS_EXPIRED),
+    *(NoteKind.OFFSETS_RESET, NoteKind.OFFSETS_DELETED, NoteKind.OFFSETS_EXPIRED, NoteKind.RESET_SKIPPED),
     *(NoteKind.SHARE_RECORDS_LOST, NoteKind.SHARE_RECORDS_SKIPPED, NoteKind.SHARE_DELIVERY_FAILED),
 )

@@ -5,12 +5,13 @@ Invariant: a fact states only what was observed, and no advice loses records wit
 
 from collections.abc import Collection, Mapping, Sequence
 
+from odradek.io.base.advice import escaped
 from odradek.io.base.text import plural, sized
 from odradek.io.client import TopicPartition
 from odradek.io.client.admin.group_history import ADVICE
 from odradek.io.client.admin.throttles import FOLLOWER_THROTTLED_REPLICAS, LEADER_THROTTLED_REPLICAS
 from odradek.io.client.admin.txns import Transaction
-from odradek.io.tools.causes.wording import ago, argument, duration, escaped, first_few
+from odradek.io.tools.causes.wording import ago, argument, duration, first_few
 from odradek.io.tools.groups.rebalances import RECENT_MS, Rebalances, Turnover
 from odradek.io.tools.lag.observation import Cause, Observation
 
@@ -83,12 +84,17 @@ def reset_of_pending_offsets(
 
 
 def records_behind_transaction(
-    partitions: Sequence[TopicPartition], offset: int, transaction: Transaction, now_ms: int
+    partitions: Sequence[TopicPartition], offset: int, transaction: Transaction | None, now_ms: int
 ) -> Observation:
-    """`offset` is where the transaction begins in the first of the `partitions`."""
+    """`offset` is where the transaction begins in the first of the `partitions`. Without a `transaction`, this user
+    may not learn which one it is."""
     public = (
         f"consumers with read_committed wait for the open transaction at offset {offset} of {first_few(partitions)}"
     )
+    if transaction is None:
+        topic, index = partitions[0]
+        advice = f"`odradek txn describe-producers --topic={topic} --partition {index}` names its producer"
+        return _public(Cause.OPEN_TRANSACTION, public, advice, partitions)
     fact = f"{public}: it has {_transaction(transaction, now_ms)}"
     return Observation(
         Cause.OPEN_TRANSACTION,
@@ -192,6 +198,30 @@ def past_loss(lost: Mapping[TopicPartition, int], age_ms: int, reader: str) -> O
     public = f"{records} the group had read them, last {ago(age_ms)}"
     fact = f"{records} {reader} had read them, last {ago(age_ms)}" if reader else public
     return Observation(Cause.RECORDS_LOST, fact, LOSS_ADVICE, public, warns=True, partitions=tuple(lost), lost=total)
+
+
+def skipped_records(
+    group: str, skipped: Mapping[TopicPartition, range], starts: Mapping[TopicPartition, int], age_ms: int
+) -> Observation:
+    """`starts` has the log start offsets of now."""
+    total = sum(map(len, skipped.values()))
+    fact = (
+        f"after its offset was deleted, the group skipped {plural(total, 'record')} of {first_few(skipped)} that still "
+        f"existed, {ago(age_ms)}, as auto.offset.reset=latest does"
+    )
+    left = {
+        at: max(offsets.start, starts.get(at, 0)) for at, offsets in skipped.items() if starts.get(at, 0) < offsets.stop
+    }
+    advice = "they have been deleted since; with auto.offset.reset=earliest, a consumer skips none"
+    if left:
+        first, offset = next(iter(left.items()))
+        topic = argument(f"{first.topic}:{first.partition}", "TOPIC:N")
+        advice = (
+            f"to get them, stop the group and reset {first_few([f'{at} to {to}' for at, to in left.items()])}, as "
+            f"`odradek group reset-offsets {argument(group, 'GROUP')} --topic {topic} "
+            f"--to {offset}` shows for one; the group then also gets the later records again"
+        )
+    return _public(Cause.RECORDS_SKIPPED, fact, advice, skipped)._replace(warns=True, skipped=total)
 
 
 # Topics ---------------------------------------------------------------------------------------------------------------

@@ -7,14 +7,10 @@ import shlex
 from collections.abc import Collection
 from itertools import islice
 
-from odradek.io.base.text import lasting, plural, shown
+from odradek.io.base.advice import escaped
+from odradek.io.base.text import lasting, plural
 
 NAMED_MAX = 3
-
-
-def escaped(text: str) -> str:
-    """Escape control characters, and the marks by which `io.base.advice` finds a recommended command."""
-    return shown(text).replace("`", r"\x60").replace("(see odradek", r"\x28see odradek")
 
 
 def argument(name: str, placeholder: str) -> str:

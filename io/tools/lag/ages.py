@@ -1,5 +1,5 @@
 """This module measures lag in seconds: the age of the first record that a group has not read. It fetches that record,
-and caches its timestamp.
+and caches its timestamp. If it may not, it asks the leader whether there is such a record at all.
 
 Invariant: one reading looks up at most `LOOKUPS_MAX` records; the partitions take turns, and keep their last age
 meanwhile.
@@ -11,6 +11,7 @@ from typing import NamedTuple
 from odradek.io.base.runtime import monotonic
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.acls import unreadable_topics
+from odradek.io.client.admin.activity import tails_at
 from odradek.io.client.errors import ClientError
 from odradek.io.client.fetcher import fetch_first_record
 from odradek.io.client.link import Link
@@ -35,6 +36,12 @@ class Age(NamedTuple):
     """Whether only transaction markers, aborted records and gaps are left to read."""
     open_transaction: int | None = None
     """The first offset of an open transaction that keeps consumers with `read_committed` from the next record."""
+    may_be_drained: bool = False
+    """Whether the records could not be read, and what is left may be only markers and aborted records."""
+
+    @property
+    def ms(self) -> int | None:
+        return None if self.seconds is None else int(self.seconds * 1000)
 
 
 class _Position(NamedTuple):
@@ -57,7 +64,8 @@ class _Next(NamedTuple):
 class Ages:
     """A cache of the first unread records. An entry is kept as long as a group stays at that offset."""
 
-    def __init__(self) -> None:
+    def __init__(self, *, reads_records: bool) -> None:
+        self._reads_records = reads_records
         self._next: dict[_Position, _Next] = {}
         self._ages: dict[Key, Age] = {}
         """The last known ages, in the order in which they are due to be refreshed."""
@@ -74,7 +82,7 @@ class Ages:
         }
         self._next = {at: self._next.get(at, _Next(at.offset)) for at in wanted.values()}
         self._ages = {key: self._ages.get(key, Age()) for key in (*self._ages, *wanted) if key in wanted}
-        self._look_up(client, reading, wanted)
+        unreadable = self._look_up(client, reading, wanted) if self._reads_records else reading.cluster.topics
         for key, at in wanted.items():
             offset, timestamp, open_transaction = self._next[at]
             if timestamp is not None:
@@ -84,11 +92,15 @@ class Ages:
                 self._ages[key] = Age(0.0, drained=True)
             elif self._ages[key].drained:
                 self._ages[key] = Age()
-        return self._ages
+        unknown = {
+            key: at for key, at in wanted.items() if at.place.topic in unreadable and self._ages[key].seconds is None
+        }
+        return self._ages | _by_tails(client, reading, unknown)
 
-    def _look_up(self, client: Client, reading: Reading, wanted: dict[Key, _Position]) -> None:
+    def _look_up(self, client: Client, reading: Reading, wanted: dict[Key, _Position]) -> set[str]:
         """Fetch the records that are due in waves. The size of a batch is not known before it is fetched, so the first
-        wave is small, and each further one is as large as the remaining bytes allow for the largest batch so far."""
+        wave is small, and each further one is as large as the remaining bytes allow for the largest batch so far.
+        Returns the topics whose records cannot be read."""
         due: dict[_Position, list[Key]] = {}
         for key in self._ages:
             at = wanted[key]
@@ -113,18 +125,40 @@ class Ages:
                     age = self._ages.pop(key)
                     self._ages[key] = Age() if isinstance(size, ClientError) else age
             for at in sizes.errors:
+                unreadable.add(at.place.topic)
                 self._next[at] = _Next(self._next[at].offset)
             byte_budget -= sum(sizes.succeeded.values())
             largest = max([largest, *sizes.succeeded.values()])
             wave_size = max(1, min(WAVE_GROWTH * wave_size, byte_budget // largest))
+        return unreadable
 
     def _look_up_one(self, client: Client, reading: Reading, at: _Position) -> int:
         """Returns the number of bytes that were fetched."""
-        link = client.node(reading.cluster.topics[at.place.topic].partitions[at.place.partition].leader)
+        link = client.node(_leader(reading, at))
         if link.throttled_s:  # Ages must not delay a reading.
             return 0
         self._next[at], size = _fetch_next(link, at.place, self._next[at].offset)
         return size
+
+
+def _by_tails(client: Client, reading: Reading, positions: dict[Key, _Position]) -> dict[Key, Age]:
+    """Return what the leaders say of the offsets after these positions, which needs only Describe."""
+    topics: dict[int, set[str]] = {}
+    for at in positions.values():
+        topics.setdefault(_leader(reading, at), set()).add(at.place.topic)
+    by_leader = together(topics, lambda node: tails_at(client.node(node), sorted(topics[node])))
+    ages = {}
+    for key, at in positions.items():
+        tails, end = by_leader[_leader(reading, at)], reading.ends[at.place]
+        # Apache Kafka reports no tails. There, only a single offset is taken for a possible marker.
+        markers_from, stable = (None if isinstance(tails, ClientError) else tails.get(at.place)) or (end - 1, end)
+        if at.offset >= markers_from:
+            ages[key] = Age(open_transaction=stable) if stable < end else Age(may_be_drained=True)
+    return ages
+
+
+def _leader(reading: Reading, at: _Position) -> int:
+    return reading.cluster.topics[at.place.topic].partitions[at.place.partition].leader
 
 
 def _fetch_next(link: Link, partition: TopicPartition, offset: int) -> tuple[_Next, int]:

@@ -45,6 +45,8 @@ class Fetching(NamedTuple):
     """Whether the nodes would list a fetch of the member, and a listed one cannot be another client's."""
     has_advanced: bool = False
     """Whether `offset` has risen since the previous reading."""
+    repeats: int = 0
+    """At how many readings the member had fetched `offset` once more."""
     first_offset: int | None = None
     """The offset of the first fetch of this member that was seen."""
     member_id: str = ""
@@ -56,8 +58,10 @@ def is_same_client(one: ClientIdentity, other: ClientIdentity) -> bool:
     return is_same_user and (one.host, one.client_id) == (other.host, other.client_id)
 
 
-def attributed(owners: Mapping[Key, Owner], fetches: Fetches, earlier: Mapping[Key, Fetching]) -> dict[Key, Fetching]:
-    """Return what each of the `owners` has fetched. `earlier` is the result of the previous reading."""
+def attributed(
+    owners: Mapping[Key, Owner], fetches: Fetches, earlier: Mapping[Key, Fetching], elapsed_ms: int
+) -> dict[Key, Fetching]:
+    """Return what each of the `owners` has fetched. `earlier` is the result of the reading `elapsed_ms` ago."""
     by_partition: dict[tuple[TopicPartition, str, str], list[LastFetch]] = {}
     for fetch in sorted(fetches.listed, key=lambda fetch: fetch.age_ms):
         by_partition.setdefault((fetch.partition, fetch.client.host, fetch.client.client_id), []).append(fetch)
@@ -71,17 +75,19 @@ def attributed(owners: Mapping[Key, Owner], fetches: Fetches, earlier: Mapping[K
         before = earlier.get(key, Fetching())
         if before.member_id != owner.member.id:
             before = Fetching(member_id=owner.member.id)
-        found[key] = _next(before, matching, claims[partition, client], fetches.is_complete)
+        found[key] = _next(before, matching, claims[partition, client], fetches.is_complete, elapsed_ms)
     return found
 
 
-def _next(before: Fetching, matching: list[LastFetch], claims: int, is_complete: bool) -> Fetching:
+def _next(before: Fetching, matching: list[LastFetch], claims: int, is_complete: bool, elapsed_ms: int) -> Fetching:
     """`matching` has the youngest fetch first. `claims` is the number of groups whose member they match."""
     if len(matching) < claims:
         return before._replace(age_ms=None, is_certain=is_complete and not matching, has_advanced=False)
     recent = [fetch for fetch in matching if fetch.age_ms <= matching[claims - 1].age_ms + FORMER_FETCH_MS]
     lowest = min(recent, key=lambda fetch: fetch.offset)
+    is_new = before.age_ms is not None and lowest.age_ms < before.age_ms + elapsed_ms / 2
     return before._replace(
+        repeats=before.repeats + is_new if lowest.offset == before.offset else 0,
         offset=lowest.offset,
         age_ms=lowest.age_ms,
         is_certain=len(recent) == 1,

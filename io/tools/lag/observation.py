@@ -81,6 +81,8 @@ class Observation(NamedTuple):
     """The partitions that are concerned; empty if it is the whole group or topic."""
     lost: int = 0
     """The number of records that were deleted unread."""
+    skipped: int = 0
+    """The number of records that a reset has lately skipped, although the log had them."""
     is_recent: bool = True
     """False for something that is over, and is only kept for a later investigation."""
     public_advice: str | None = None

@@ -61,6 +61,9 @@ class Reading(NamedTuple):
     """What their coordinators have seen of the groups. Apache Kafka reports nothing."""
     fetches: Mapping[Key, Fetching] = MappingProxyType({})
     """What the members have fetched, in the partitions where records may wait."""
+    later_ends: Mapping[TopicPartition, int] = MappingProxyType({})
+    """The high watermarks of the topics in which an offset exceeds its entry in `ends`. That entry may be older than
+    the offset, or be the start of an open transaction."""
 
     def subscribed(self, name: str) -> set[str] | None:
         """The topics that a group reads now; None if it has no members, or if that is not known."""
@@ -84,7 +87,7 @@ class Reading(NamedTuple):
 
     def positions(self, name: str) -> dict[TopicPartition, int]:
         """The offsets from which the lag of a group counts. Without a commit that is a fetch of its member (see
-        `verdict.Basis`), or else the start of the log. A partition without records and without a commit is left out."""
+        `report.Basis`), or else the start of the log. A partition without records and without a commit is left out."""
         positions = dict(self.commits[name])
         never_commits = self.never_commits(name)
         for partition in self.expected(name) - positions.keys():
@@ -167,8 +170,13 @@ def read(
     )
     hidden = [f"group {name}: {hiding(count)}" for name in reading.groups if (count := reading.hidden_topics(name))]
     problems += _few([*dict.fromkeys(map(str, errors.values())), *caveats.values(), *hidden])
-    fetches = _read_fetches(client, reading, {} if earlier is None else earlier.fetches)
-    return reading._replace(problems=tuple(dict.fromkeys(problems)), fetches=fetches)
+    ahead = {
+        at.topic for offsets in commits.values() for at, offset in offsets.items() if offset > ends.get(at, offset)
+    }
+    topics = {name: topic for name, topic in cluster.topics.items() if name in ahead}
+    _, later_ends, _ = _read_logs(client, cluster._replace(topics=topics), stable=False, problems=problems)
+    fetches = _read_fetches(client, reading, earlier)
+    return reading._replace(problems=tuple(dict.fromkeys(problems)), fetches=fetches, later_ends=later_ends)
 
 
 def hiding(topics: int) -> str:
@@ -254,7 +262,7 @@ def _reread_below_starts(
     return errors
 
 
-def _read_fetches(client: Client, reading: Reading, earlier: Mapping[Key, Fetching]) -> dict[Key, Fetching]:
+def _read_fetches(client: Client, reading: Reading, earlier: Reading | None) -> dict[Key, Fetching]:
     """Read what members have fetched where records may wait. All brokers are asked, because followers serve too."""
     owners: dict[Key, Owner] = {}
     for name in reading.activity.keys() & reading.groups.keys() - reading.shares.keys():
@@ -275,7 +283,15 @@ def _read_fetches(client: Client, reading: Reading, earlier: Mapping[Key, Fetchi
     reports = by_broker.succeeded.values()
     is_complete = not by_broker.errors and all(report.is_complete for report in reports)
     fetches = Fetches([fetch for report in reports for fetch in report.listed], is_complete)
-    return attributed({key: owner for key, owner in owners.items() if key[1].topic in topics}, fetches, earlier)
+    owners = {key: owner for key, owner in owners.items() if key[1].topic in topics}
+    if earlier is None:
+        return attributed(owners, fetches, {}, 0)
+    # A member that waited at the end of the log has repeated its fetch for a good reason.
+    known = {
+        key: fetching._replace(repeats=0) if (fetching.offset or 0) >= earlier.ends.get(key[1], 0) else fetching
+        for key, fetching in earlier.fetches.items()
+    }
+    return attributed(owners, fetches, known, reading.at_ms - earlier.at_ms)
 
 
 def _few(problems: list[str]) -> list[str]:

@@ -1,51 +1,89 @@
-"""This module has the lag report: the lag and the verdict of each group in each partition, and the reasons in words.
+"""This module has the lag report: all that is known of each group in each partition, its verdict, and the reasons in
+words. It decides no status; `judge.py` does.
 
-Invariant: a report never changes after it was made, so other threads may read it. A group is OK only if all its
-partitions were examined and are OK; a status of None means that it is unknown.
+Invariant: a report never changes after it was made, so other threads may read it.
 """
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
+from enum import Enum
 from types import MappingProxyType
 from typing import NamedTuple
 
-from odradek.core.base.commit_progress import NO_PROGRESS, CommitProgress
-from odradek.io.base.text import plural
+from odradek.core.base.commit_progress import CommitProgress, Mover
+from odradek.io.base.advice import escaped
+from odradek.io.base.text import lasting, plural
 from odradek.io.client import TopicPartition
 from odradek.io.client.admin.groups import Group, Member
 from odradek.io.tools.lag.ages import Age
-from odradek.io.tools.lag.observation import HOLDS_BACK_MEMBERS, Cause, Observation
+from odradek.io.tools.lag.fetching import Fetching
+from odradek.io.tools.lag.observation import Observation
 from odradek.io.tools.lag.reading import Reading
-from odradek.io.tools.lag.verdict import Ownership, Status, Verdict
-from odradek.io.tools.lag.window import Window
+from odradek.io.tools.lag.verdict import Status, Verdict
+from odradek.io.tools.lag.window import Trend, Window
 
-FACTS_MAX = 3
-"""The most observations in the one line that gives the reason for a status."""
+REASONS_MAX = 4
+"""The most sentences in the one line that gives the reason for a status."""
 
-MAYBE_LOST = "1 record was deleted before it was read, unless that offset held a transaction marker"
-FORMER_TOPIC = "the group no longer reads this topic"
-UNREAD = "the end of the log cannot be read"
+
+class Ownership(Enum):
+    """Who should read a partition now."""
+
+    MEMBER = "a member has the partition"
+    REBALANCING = "the group has members, and is about to assign the partition"
+    UNASSIGNED = "the group is stable and subscribes to the topic, but no member has the partition"
+    IDLE_MEMBERS = "the group is stable, but no member has any partition"
+    NOBODY = "no member"
+
+    @property
+    def is_attended(self) -> bool:
+        return self in (Ownership.MEMBER, Ownership.REBALANCING)
+
+
+class Basis(Enum):
+    """What counts as the group's position in a partition."""
+
+    COMMIT = "its committed offset"
+    FIRST_COMMIT = "where its member began to fetch, because the group has committed only in other partitions"
+    FETCH = "the offset of its last fetch, because the group never commits"
 
 
 class PartitionLag(NamedTuple):
-    """The lag of one group in one partition."""
+    """One group in one partition at one reading: the evidence, and the verdicts that `judge` draws from it."""
 
     place: TopicPartition
     offset: int
-    """The committed offset. If `committed` is False, it is that of a fetch, or the start of the log."""
+    """The group's position, as `basis` defines it. If not even a fetch is known, it is the start of the log."""
     end: int
     lag: int
     """The lag in records."""
+    basis: Basis
     owner: Member | None
     ownership: Ownership
-    verdict: Verdict
     window: Window
-    progress: CommitProgress = NO_PROGRESS
-    committed: bool = True
-    age: Age = Age()
+    """It includes this reading."""
+    progress: CommitProgress
+    fetching: Fetching
+    age: Age
     """All that is known of the first unread record."""
-    seconds: float | None = None
-    """The age of the first unread record; None if unknown."""
-    unread_from: int = 0
+    seconds: float | None
+    """The age of the first unread record, even if it has been deleted; None if unknown."""
+    group_interval_ms: int
+    """The longest usual commit interval in the group's partitions."""
+    reading_ms: int
+    """The time between two readings; 0 if it is not known."""
+    silent_ms: int
+    """The time since the owner's last heartbeat; 0 if it is not known."""
+    has_new_records: bool
+    """Whether records wait that have come since a reading first showed the present position."""
+    was_stalled: bool
+    """Whether the verdict at the previous reading was a stall."""
+    is_beyond_end: bool
+    """Whether the committed offset is one that the log has not reached."""
+    is_former: bool
+    """Whether the group no longer subscribes to the topic."""
+    is_overdue: bool
+    """Whether the group has left the topic for longer than `offsets.retention.minutes`. Its losses raise no alert."""
+    unread_from: int
     """The first offset that may hold a record which the group has not read.  It is beyond `offset` if only transaction
     markers and aborted records followed, and before it if a deletion has pushed a share group forward."""
     lost: int = 0
@@ -54,31 +92,38 @@ class PartitionLag(NamedTuple):
     """Whether the `lost` offsets cannot be just the marker of a transaction."""
     is_loss_over: bool = False
     """Whether a member waits at the end of the emptied log, where it has nothing to commit until a record comes."""
-    is_former: bool = False
-    """Whether the group no longer subscribes to the topic. Then the partition counts only for Burrow's statuses."""
-    is_overdue: bool = False
-    """Whether the group has left the topic for longer than `offsets.retention.minutes`. Its losses raise no alert."""
     is_stale: bool = False
     """Whether the partition cannot be read now, so that these values are those of an earlier reading."""
-
-    @property
-    def last_status(self) -> Status | None:
-        """The status of the verdict, or that of a loss which the group has yet to pass."""
-        if not self.lost or self.is_loss_over:
-            return self.verdict.status
-        if not self.is_loss_certain:
-            return Status.WARN
-        return Status.STALL if self.ownership.is_attended else Status.STOP
+    verdict: Verdict = Verdict.TOO_EARLY
+    own_verdict: Verdict = Verdict.TOO_EARLY
+    """The verdict by this partition's offsets alone, even if it `is_former` or `is_stale`. Burrow's API shows it."""
 
     @property
     def status(self) -> Status | None:
-        """The status now; None if it is unknown, or if the partition does not count."""
-        return None if self.is_former or self.is_stale else self.last_status
+        return self.verdict.status
 
     @property
-    def burrow_status(self) -> Status:
-        """Burrow has no status for "unknown". It says OK, and lowers `complete`."""
-        return self.last_status or Status.OK
+    def is_troubled(self) -> bool:
+        return self.verdict.is_troubled
+
+    @property
+    def committed(self) -> bool:
+        return self.basis is Basis.COMMIT
+
+    @property
+    def is_standalone(self) -> bool:
+        """Whether a consumer commits without being a member. Its first two commits look like an operator's resets."""
+        return self.progress.mover is Mover.STANDALONE and len(self.progress.intervals) > 1
+
+    @property
+    def interval_ms(self) -> int:
+        """The usual commit interval, or 0 if there is none to wait for."""
+        if self.basis is Basis.FETCH or not (self.ownership.is_attended or self.is_standalone):
+            return 0
+        usual_ms = self.progress.usual_interval_ms if self.progress.intervals else self.group_interval_ms
+        # On a quiet topic, commits are far apart because records are. Only the readings show how long records waited.
+        longest_wait_ms = self.window.longest_wait_ms
+        return usual_ms if longest_wait_ms is None else min(usual_ms, longest_wait_ms)
 
     @property
     def counts_as_loss(self) -> bool:
@@ -86,38 +131,22 @@ class PartitionLag(NamedTuple):
         return self.is_loss_certain and not self.is_overdue
 
     @property
-    def is_troubled(self) -> bool:
-        return self.status not in (None, Status.OK)
-
-    @property
-    def waits_for_transaction(self) -> bool:
-        """Whether the group is behind, and an open transaction keeps `read_committed` consumers from going on."""
-        return self.age.open_transaction is not None and self.status in (Status.WARN, Status.STOP, Status.STALL)
-
-    @property
     def meaning(self) -> str:
-        """Return the status of this partition's lag as a sentence for the user. If an open transaction blocks
-        `read_committed` consumers, the sentence names that transaction instead of blaming the group's member."""
-        if self.is_stale or self.is_former:
-            return UNREAD if self.is_stale else FORMER_TOPIC
-        if self.lost and not self.is_loss_over:
-            return _deleted(self.lost) if self.is_loss_certain else MAYBE_LOST
-        if not self.waits_for_transaction:
-            return self.verdict.text
-        command = f"odradek txn describe-producers --topic={self.place.topic} --partition {self.place.partition}"
-        transaction = (
-            f"consumers with read_committed wait for the open transaction at offset {self.age.open_transaction}: "
-            f"`{command}` names its producer"
+        """The sentence of the verdict; empty if only an observation explains it."""
+        member = "its member"
+        if self.owner is not None and (name := self.owner.instance or self.owner.client_id):
+            member = escaped(f"the member {name} at {self.owner.host.removeprefix('/')}")
+        return self.verdict.text.format(
+            member=member,
+            offset=self.offset,
+            fetched=self.fetching.offset,
+            silence=lasting(self.silent_ms / 1000),
+            deleted=f"{plural(self.lost, 'record')} {'was' if self.lost == 1 else 'were'} deleted",
         )
-        return f"{self.verdict.text}; {transaction}" if self.status is Status.STOP else transaction
-
-
-def _deleted(records: int) -> str:
-    return f"{plural(records, 'record')} {'was' if records == 1 else 'were'} deleted before they were read"
 
 
 class GroupLag(NamedTuple):
-    """The lag of one group. Its statuses are OK, WARN or ERR."""
+    """The lag of one group."""
 
     group: Group
     partitions: dict[TopicPartition, PartitionLag]
@@ -134,101 +163,86 @@ class GroupLag(NamedTuple):
     """Why observations may be missing that would change the status."""
     first_seen: Mapping[str, int] = MappingProxyType({})
     """The reading at which each member was first seen; `NEVER` for those of the first reading."""
+    verdict: Verdict = Verdict.TOO_EARLY
+
+    @property
+    def status(self) -> Status | None:
+        """OK, WARN or ERR; None if it is unknown."""
+        return self.verdict.status and min(self.verdict.status, Status.ERR)
+
+    @property
+    def is_troubled(self) -> bool:
+        return self.verdict.is_troubled
 
     @property
     def worst(self) -> PartitionLag | None:
         """The partition with the worst status, and among those the largest lag. Unknown is worse than OK."""
         counted = [partition for partition in self.partitions.values() if not partition.is_former]
-        return max(counted, key=lambda lag: (lag.is_troubled and lag.status, not lag.status, lag.lag), default=None)
+        return max(
+            counted,
+            key=lambda lag: (lag.is_troubled and lag.status, not lag.status, bool(lag.verdict.text), lag.lag),
+            default=None,
+        )
 
     @property
-    def status(self) -> Status | None:
-        """The status by the partitions alone."""
+    def culprit(self) -> PartitionLag | None:
+        """The partition whose own trouble gives the group its status."""
         worst = self.worst
-        if worst is not None and worst.status is not Status.OK:
-            return worst.status and min(worst.status, Status.ERR)
-        return None if self.unreadable else Status.OK
-
-    @property
-    def is_troubled(self) -> bool:
-        """Whether a partition has a status, and that is not OK."""
-        return self.status not in (None, Status.OK)
-
-    @property
-    def warns(self) -> bool:
-        """Whether an observation makes the group at least WARN, even if it keeps up now."""
-        return any(observation.warns for observation in self.observations)
-
-    @property
-    def overall_status(self) -> Status | None:
-        """The status with the observations."""
-        status = self.status
-        if self.warns:
-            return max(status or Status.WARN, Status.WARN)
-        return None if self.unexamined and status is Status.OK else status
-
-    @property
-    def burrow_status(self) -> Status:
-        return min(max((lag.burrow_status for lag in self.partitions.values()), default=Status.OK), Status.ERR)
+        return worst if worst is not None and worst.is_troubled and worst.own_verdict.is_troubled else None
 
     @property
     def stalled_partitions(self) -> int:
         """The number of partitions in which running consumers make no progress, as far as was last known."""
-        return sum(lag.verdict.is_stall and not lag.is_former for lag in self.partitions.values())
-
-    def public(self) -> GroupLag:
-        """A copy whose reasons have no users, hosts, keys or values."""
-        return self._replace(observations=tuple(observation.public() for observation in self.observations))
-
-    def status_of(self, partition: PartitionLag) -> Status | None:
-        """The status of one partition, with the observations that concern it."""
-        if any(observation.warns and observation.concerns(partition.place) for observation in self.observations):
-            return max(partition.status or Status.WARN, Status.WARN)
-        return None if self.unexamined and partition.status is Status.OK else partition.status
-
-    def meaning_of(self, partition: PartitionLag) -> str:
-        """The reason for `status_of` in one line."""
-        if self.status_of(partition) is None:
-            return self.unexamined if partition.status is Status.OK else partition.meaning
-        return "; ".join(self._reasons(partition, partition.meaning)[: FACTS_MAX + 1]) or partition.meaning
+        return sum(lag.own_verdict.is_stall and not lag.is_former for lag in self.partitions.values())
 
     @property
-    def reason(self) -> str:
-        """The reason for `overall_status`, and what else was observed lately, in one line; empty if all is well."""
-        facts = [observation.fact for observation in self.observations if observation.is_recent]
-        return "; ".join(list(dict.fromkeys([*self._reasons_of_group(), *facts]))[: FACTS_MAX + 1])
+    def ageing_seconds(self) -> float:
+        """The age of the oldest unread record where the running group falls behind, or 0. Without Read, this is how
+        long the offsets show that record to have waited."""
+        ageing = [
+            lag.seconds or lag.window.unread_for_ms / 1000
+            for lag in self.partitions.values()
+            # A restart of the consumers takes their verdict away for a while, and must not end an alert.
+            if lag.window.backlog.trend is Trend.AGEING
+            and lag.own_verdict.status is not Status.STOP
+            and not lag.is_former
+        ]
+        return max(ageing, default=0)
+
+    def public(self) -> GroupLag:
+        """A copy whose reasons have no members, users, hosts, keys or values."""
+        return self._replace(
+            partitions={partition: lag._replace(owner=None) for partition, lag in self.partitions.items()},
+            observations=tuple(observation.public() for observation in self.observations),
+        )
+
+    def meaning_of(self, partition: PartitionLag) -> str:
+        """The reason for the status of a partition in one line."""
+        if partition.verdict is Verdict.UNEXAMINED:
+            return self.unexamined
+        return _line([partition.meaning, *self._facts_about(partition)])
 
     @property
     def symptom(self) -> str:
-        """The part of `reason` that no observation says, for a page that lists the observations below it."""
-        facts = {observation.fact for observation in self.observations}
-        return "; ".join(text for text in self._reasons_of_group() if text not in facts)
-
-    def _reasons_of_group(self) -> list[str]:
+        """The sentence of the group's verdict; empty if all is well, or if only an observation explains it."""
+        given = {Verdict.KEEPS_UP: "", Verdict.UNREADABLE: self.unreadable, Verdict.UNEXAMINED: self.unexamined}
         worst = self.worst
-        if self.overall_status is None:
-            pending = worst.meaning if worst is not None and worst.status is None else ""
-            return [self.unreadable or pending or self.unexamined]
-        if worst is None:
-            return []
-        meaning = worst.meaning
-        if worst.is_loss_certain and not worst.is_loss_over and self.lost > worst.lost:
-            meaning = f"in all, {_deleted(self.lost)}"
-        return self._reasons(worst, meaning)
+        if self.verdict in given or worst is None or worst.verdict is not self.verdict:
+            return given.get(self.verdict, self.verdict.text)
+        if self.verdict in (Verdict.LOST, Verdict.STOPPED_AND_LOST) and self.lost > worst.lost:
+            return f"in all, {worst._replace(lost=self.lost).meaning}"
+        return worst.meaning
 
-    def _reasons(self, partition: PartitionLag, meaning: str) -> list[str]:
-        """The `meaning` of the partition's status, unless it would blame a member that is held back, and the facts."""
-        observations = [observation for observation in self.observations if observation.concerns(partition.place)]
-        causes = {observation.cause for observation in observations}
-        facts = [observation.fact for observation in observations]
-        if not partition.is_troubled:
-            return facts if any(observation.warns for observation in observations) else []
-        is_named = Cause.OPEN_TRANSACTION in causes
-        if partition.lost or (partition.waits_for_transaction and not is_named):
-            return [meaning, *facts]
-        if partition.status is Status.STALL and not causes.isdisjoint(HOLDS_BACK_MEMBERS):
-            return facts
-        return [partition.verdict.text if is_named else meaning, *facts]
+    @property
+    def reason(self) -> str:
+        """The `symptom`, and what was observed lately, in one line."""
+        recent = [observation.fact for observation in self.observations if observation.is_recent]
+        return _line([self.symptom, *self._facts_about(self.worst), *recent])
+
+    def _facts_about(self, partition: PartitionLag | None) -> list[str]:
+        if partition is None or not partition.is_troubled:
+            return []
+        return [observation.fact for observation in self.observations if observation.concerns(partition.place)]
 
     @property
     def lost(self) -> int:
@@ -258,3 +272,7 @@ class Report(NamedTuple):
 
     reading: Reading
     groups: dict[str, GroupLag]
+
+
+def _line(sentences: Iterable[str]) -> str:
+    return "; ".join(list(dict.fromkeys(filter(None, sentences)))[:REASONS_MAX])

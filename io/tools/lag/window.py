@@ -3,6 +3,9 @@
 Invariant: a window is immutable, and its size is bounded.
 """
 
+from array import array
+from collections.abc import Sequence
+from enum import Enum
 from itertools import pairwise
 from typing import NamedTuple
 
@@ -11,8 +14,73 @@ WINDOW = 10
 
 TREND_COMMITS_MIN = 3
 WAITS_MIN = 3
-FLOORS_MAX = 8
-"""A lag that wavers counts as growing if its smallest value has risen through so many blocks of `WINDOW` commits."""
+
+BLOCKS = 4
+BLOCK_SIZES = (4, 16, 64)
+"""Bursts hide a trend from single commits. So it is also sought across `BLOCKS` blocks of so many commits each."""
+BACKLOG_COMMITS_MAX = BLOCKS * BLOCK_SIZES[-1]
+
+
+class Trend(Enum):
+    """What becomes of a backlog across the commits."""
+
+    UNKNOWN = "too few commits were seen, or the last one was worse than those before it"
+    HOLDS = "it is steady, or shrinks"
+    LAG_GROWS = "the lag grows, although the oldest unread record is no older"
+    AGEING = "the oldest unread record gets older, and the lag does not shrink"
+
+
+class Backlog(NamedTuple):
+    """What was left after each commit, since the group last caught up.
+
+    An age alone is no trend: the records of one large burst get older while a group works them off.
+    """
+
+    lags: array[int] = array("q")
+    ages_ms: array[int] = array("q")
+    """The age of the oldest unread record at each commit; -1 if it is not known."""
+    trend: Trend = Trend.UNKNOWN
+
+    def after(self, lag: int, age_ms: int | None, consumed: int) -> Backlog:
+        """Return the backlog after a commit that has moved the position by `consumed`."""
+        lags = self.lags[1 - BACKLOG_COMMITS_MAX :] + array("q", [lag])
+        ages_ms = self.ages_ms[1 - BACKLOG_COMMITS_MAX :] + array("q", [-1 if age_ms is None else max(0, age_ms)])
+        # A timestamp in the future has the age 0, which shows as little as none.
+        return Backlog(lags, ages_ms, _trend(lags, ages_ms if ages_ms[-1] and min(ages_ms) >= 0 else None, consumed))
+
+
+NO_BACKLOG = Backlog()
+
+
+def _trend(lags: Sequence[int], ages_ms: Sequence[int] | None, consumed: int) -> Trend:
+    for size in BLOCK_SIZES:
+        if len(lags) >= BLOCKS * size:
+            never_shrinks = all(min(old) <= min(new) for old, new in pairwise(_blocks(lags, size)))
+            if never_shrinks and _rises(_blocks(ages_ms or lags, size)):
+                return Trend.AGEING
+    recent = lags[-WINDOW:]
+    rising = 1  # The number of the last commits through which the lag has not fallen.
+    while rising < len(recent) and recent[-rising - 1] <= recent[-rising]:
+        rising += 1
+    # The times of readings drift against those of commits, so a steady lag wavers by what one commit covers.
+    noise = 0 if rising == len(recent) else max(0, consumed)
+    if rising >= TREND_COMMITS_MIN and recent[-1] > recent[-rising] + noise:
+        return Trend.AGEING if ages_ms is None or ages_ms[-1] > ages_ms[-rising] else Trend.LAG_GROWS
+    if len(recent) == 1:
+        return Trend.UNKNOWN
+    is_older = ages_ms is None or ages_ms[-1] > ages_ms[-len(recent)]
+    return Trend.UNKNOWN if is_older and recent[-1] > max(recent[: len(recent) // 2]) + noise else Trend.HOLDS
+
+
+def _blocks(values: Sequence[int], size: int) -> list[Sequence[int]]:
+    return [values[at : at + size] for at in range(len(values) - BLOCKS * size, len(values), size)]
+
+
+def _rises(blocks: list[Sequence[int]]) -> bool:
+    """Whether the values rise by more than they waver, and do so from each block to the next, unlike a single step."""
+    floors = [min(block) for block in blocks]
+    least_step = (floors[-1] - floors[0]) / (3 * BLOCKS)
+    return floors[-1] > max(blocks[0]) and all(new - old > least_step for old, new in pairwise(floors))
 
 
 class Commit(NamedTuple):
@@ -41,13 +109,15 @@ class Window(NamedTuple):
     steady_since: int = 0
     has_caught_up: bool = False
     """Whether no record waited at the present position at first, or it covers all that waited at the previous one."""
-    floors: tuple[int, ...] = ()
-    """The smallest lag in each block of `WINDOW` commits, since there was last no lag."""
-    commits_in_block: int = 0
+    backlog: Backlog = NO_BACKLOG
 
-    def seen(self, offset: int, lag: int, at_ms: int, *, has_other_owner: bool = False) -> Window:
-        """Return this history with one more reading, at which `lag` records waited at the position `offset`."""
-        window = self if self.commits and self.commits[-1].offset == offset else self._moved(offset, lag, at_ms)
+    def seen(
+        self, offset: int, lag: int, at_ms: int, age_at_commit_ms: int | None, *, has_other_owner: bool = False
+    ) -> Window:
+        """Return this history with one more reading, at which `lag` records waited at the position `offset`. The first
+        of them had the age `age_at_commit_ms` when the position moved there."""
+        has_moved = not self.commits or self.commits[-1].offset != offset
+        window = self._moved(offset, lag, at_ms, age_at_commit_ms) if has_moved else self
         is_steady = bool(self.readings) and not has_other_owner
         return window._replace(
             readings=min(WINDOW, self.readings + 1),
@@ -57,21 +127,19 @@ class Window(NamedTuple):
             steady=self.steady + 1 if is_steady else 1,
             steady_since=self.steady_since if is_steady else at_ms,
             has_caught_up=window.has_caught_up or not lag,
-            floors=window.floors if lag else (),
+            backlog=window.backlog if lag else NO_BACKLOG,
         )
 
-    def _moved(self, offset: int, lag: int, at_ms: int) -> Window:
+    def _moved(self, offset: int, lag: int, at_ms: int, age_ms: int | None) -> Window:
         commit = Commit(offset, at_ms, lag, at_ms - self.waiting_since if self.waiting else 0)
-        if self.floors and self.commits_in_block < WINDOW:
-            floors, commits_in_block = (*self.floors[:-1], min(self.floors[-1], lag)), self.commits_in_block + 1
-        else:
-            floors, commits_in_block = (*self.floors[-FLOORS_MAX:], lag), 1
+        previous = self.commits[-1] if self.commits else commit
+        has_caught_up = offset >= previous.offset + previous.lag
+        backlog = NO_BACKLOG if has_caught_up else self.backlog
         return self._replace(
             commits=(*self.commits[1 - WINDOW :], commit),
             waiting=0,
-            has_caught_up=bool(self.commits) and offset >= self.commits[-1].offset + self.commits[-1].lag,
-            floors=floors,
-            commits_in_block=commits_in_block,
+            has_caught_up=has_caught_up,
+            backlog=backlog.after(lag, age_ms, offset - previous.offset) if lag else NO_BACKLOG,
         )
 
     def backdated(self, waiting_since: int, steady_since: int, reading_ms: int) -> Window:
@@ -101,15 +169,7 @@ class Window(NamedTuple):
         return self.commits[-1].offset < max(commit.offset for commit in self.commits)
 
     @property
-    def lag_grows(self) -> bool:
-        """Whether the lag keeps growing.
-
-        The times of readings drift against those of commits, so a small lag can appear to grow for a while. Therefore
-        it does not count as growing if the group has caught up.
-        """
-        commits, floors = self.commits, self.floors[:-1]  # The last block is not complete.
-        if self.readings < WINDOW or len(commits) < TREND_COMMITS_MIN or self.has_caught_up:
-            return False
-        if len(floors) == FLOORS_MAX and all(old < new for old, new in pairwise(floors)):
-            return self.floors[-1] > floors[-1]
-        return 0 < commits[0].lag < commits[-1].lag and all(old.lag <= new.lag for old, new in pairwise(commits))
+    def unread_for_ms(self) -> int:
+        """For how long the first unread record has been in the log, at least."""
+        offset = self.commits[-1].offset
+        return self.at_ms - next((old.at_ms for old in self.commits if old.offset + old.lag > offset), self.at_ms)

@@ -82,9 +82,13 @@ class History:
             self.free = _continued(self.free, at, free)
 
     def trend(self, group: str) -> float | None:
-        """The change of a group's lag per second, over the last readings that had the same partitions."""
-        lags, counted = self.lags.get(group), self._counted.get(group)
-        return lags.slope(min(WINDOW, counted[1])) if lags and counted else None
+        """The change of a group's lag per second, over the last readings that had the same partitions. It is None
+        if the later half of them contradicts that, as after a reset."""
+        if group not in self.lags:
+            return None
+        lags, count = self.lags[group], min(WINDOW, self._counted[group][1])
+        whole, later = lags.slope(count), lags.slope(max(2, count // 2))
+        return whole if whole and later and whole * later > 0 else None
 
     def yesterday(self, now: float) -> float | None:
         """Return the records produced per second in the same hour one day earlier."""

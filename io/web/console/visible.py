@@ -14,6 +14,7 @@ from typing import NamedTuple
 from odradek.io.client import Cluster, TopicPartition
 from odradek.io.client.admin.activity import GroupActivity
 from odradek.io.client.admin.groups import Group, Member
+from odradek.io.tools.lag.judge import judge
 from odradek.io.tools.lag.reading import Reading, hiding
 from odradek.io.tools.lag.report import GroupLag, Report
 from odradek.io.web.console.snapshot import GroupRow, NodeRow, Snapshot, TopicRow, group_row
@@ -136,7 +137,7 @@ def _group_row(row: GroupRow, whole: Snapshot, scope: Scope) -> GroupRow:
         unreadable=hiding(len(hidden)) if hidden else unreadable,
         unexamined=lag.unexamined,
     )
-    return group_row(own, None, None) if hidden else group_row(own, row.lags, row.trend)
+    return group_row(judge(own), None, None) if hidden else group_row(judge(own), row.lags, row.trend)
 
 
 def _group(group: Group, scope: Scope) -> Group:

@@ -2,28 +2,25 @@
 
 Time runs `SPEED` times as fast as in production: the monitor's interval stands for its default of ten seconds. Each
 script has a topic and a group of its name, runs in a thread of its own, and gets a record now and then unless it is
-`is_quiet`.
+`is_quiet`. The state machine in `tests/io/tools/verdicts` has the applications that need no real client.
 """
 
 import time
 from collections.abc import Callable
-from contextlib import suppress
 from functools import partial
 from typing import NamedTuple
 
-from confluent_kafka import Consumer, KafkaException
-from confluent_kafka import TopicPartition as Offset
+from confluent_kafka import Consumer
 
 from tests.compat.incidents.scene import Stage
 
 SPEED = 40
 MINUTE_S = 60 / SPEED
-LONGEST_INTERVAL_MINUTES = 30
 
 QUICK = {"heartbeat_interval_ms": 300, "auto_commit_interval_ms": 200}
 """The settings with which a consumer notices rebalances and commits as quickly as `SPEED` requires."""
 
-STALLED, LOST, UNREADABLE = "OdradekGroupStalled", "OdradekGroupLostRecords", "OdradekGroupUnreadable"
+STALLED, UNREADABLE = "OdradekGroupStalled", "OdradekGroupUnreadable"
 
 Onset = Callable[[], None]
 """A script calls this when its incident begins."""
@@ -42,11 +39,6 @@ def drain(stage: Stage, consumer: Consumer, minutes: float) -> None:
     until = time.monotonic() + minutes * MINUTE_S
     while time.monotonic() < until and not stage.is_stopping:
         consumer.consume(1000, 0.3)
-
-
-def commit(consumer: Consumer) -> None:
-    with suppress(KafkaException):  # The consumer may have nothing to commit yet.
-        consumer.commit(asynchronous=False)
 
 
 # Incidents ------------------------------------------------------------------------------------------------------------
@@ -68,52 +60,12 @@ def never_resumes(stage: Stage, onset: Onset) -> None:
     stage.keep_polling(consumer)
 
 
-def crashes(stage: Stage, onset: Onset, pause_minutes: float) -> None:
-    first = stage.consumer(**QUICK)
-    work(stage, first, 1)
-    first.close()
-    stage.write(1)
-    stage.pause(2 * MINUTE_S)  # A member counts as crashed only if the monitor has seen records wait before it joined.
-    stage.joined(**QUICK).close()
-    onset()
-    stage.repeat(lambda: stage.joined(**QUICK).close(), pause_minutes * MINUTE_S)
-
-
-def sticks_after_an_outage(stage: Stage, onset: Onset) -> None:
-    first = stage.consumer(**QUICK)
-    work(stage, first, 2)
-    first.close()
-    stage.pause(20 * MINUTE_S)
-    second = stage.consumer(**QUICK)
-    stage.read(second, 1)
-    onset()
-    stage.keep_polling(second)
-
-
-def sticks_after_a_skipped_record(stage: Stage, onset: Onset) -> None:
-    first = stage.consumer(**QUICK)
-    work(stage, first, 2)
-    drain(stage, first, 20)
-    first.close()
-    stage.must(f"group reset-offsets {stage.name} --all-topics --shift-by 1 --execute")
-    second = stage.joined(**QUICK)
-    onset()
-    stage.keep_polling(second)
-
-
 def misses_a_partition(stage: Stage, onset: Onset) -> None:
     consumer = stage.consumer(topic_metadata_refresh_interval_ms=-1, metadata_max_age_ms=3_600_000, **QUICK)
     work(stage, consumer, 1)
     stage.keep_working(consumer)
     stage.must(f"topic alter {stage.name} -p 2")
     stage.write(5, partition=1)
-    onset()
-
-
-def is_overtaken(stage: Stage, onset: Onset) -> None:
-    stage.write(10)
-    stage.admin.commit(stage.name, {stage.partition: 2})
-    stage.admin.delete_records({stage.partition: 8}).checked()
     onset()
 
 
@@ -125,26 +77,6 @@ def is_hidden(stage: Stage, onset: Onset, resource: str) -> None:
 
 
 # Innocent applications ------------------------------------------------------------------------------------------------
-
-
-def commits_seldom(stage: Stage, onset: Onset, minutes: int, is_member: bool) -> None:
-    consumer = stage.consumer(**QUICK) if is_member else stage.standalone()
-
-    def step():
-        drain(stage, consumer, minutes)
-        commit(consumer)
-
-    stage.repeat(step)
-
-
-def runs_at_night(stage: Stage, onset: Onset) -> None:
-    def run():
-        consumer = stage.consumer(**QUICK)
-        work(stage, consumer, 1)
-        consumer.close()
-        stage.pause(20 * MINUTE_S)
-
-    stage.repeat(run)
 
 
 def catches_up(stage: Stage, onset: Onset) -> None:
@@ -191,25 +123,6 @@ def purges(stage: Stage, onset: Onset) -> None:
     stage.repeat(step)
 
 
-def has_an_old_offset(stage: Stage, onset: Onset) -> None:
-    former = stage.partition._replace(topic=f"{stage.name}-former")
-    stage.create(name=former.topic)
-    stage.write(10, topic=former.topic)
-    consumer = stage.consumer(**QUICK)
-    work(stage, consumer, 1)
-    consumer.commit(offsets=[Offset(*former, 2)], asynchronous=False)
-    stage.keep_working(consumer)
-    stage.admin.delete_records({former: 8}).checked()
-
-
-def waits_at_an_emptied_topic(stage: Stage, onset: Onset) -> None:
-    stage.write(10)
-    consumer = stage.consumer(**QUICK)
-    stage.read(consumer, 10)
-    stage.keep_working(consumer)
-    stage.admin.delete_records({stage.partition: 10}).checked()
-
-
 class Application(NamedTuple):
     """One script, and the only alert that must fire for it."""
 
@@ -222,25 +135,12 @@ class Application(NamedTuple):
 APPLICATIONS = [
     Application("stops-committing", stops_committing, STALLED),
     Application("never-resumes", never_resumes, STALLED),
-    Application("crashes-at-once", partial(crashes, pause_minutes=1), STALLED),
-    Application("crashes-with-back-off", partial(crashes, pause_minutes=5), STALLED),
-    Application("sticks-after-an-outage", sticks_after_an_outage, STALLED),
-    Application("sticks-after-a-skip", sticks_after_a_skipped_record, STALLED),
     Application("misses-a-partition", misses_a_partition, STALLED),
-    Application("is-overtaken", is_overtaken, LOST, is_quiet=True),
     Application("topic-is-hidden", partial(is_hidden, resource="topic"), UNREADABLE, is_quiet=True),
     Application("group-is-hidden", partial(is_hidden, resource="group"), UNREADABLE, is_quiet=True),
-    *(
-        Application(f"{kind}-every-{minutes}", partial(commits_seldom, minutes=minutes, is_member=kind == "member"))
-        for kind in ("member", "standalone")
-        for minutes in (1, 5, LONGEST_INTERVAL_MINUTES)
-    ),
-    Application("nightly-job", runs_at_night),
     Application("shrinking-lag", catches_up),
     Application("rolling-deployment", is_deployed),
     Application("console-consumer", partial(never_commits, auto_offset_reset="latest")),
     Application("offsets-in-a-database", partial(never_commits, group_protocol="consumer")),
     Application("purges", purges),
-    Application("old-offset", has_an_old_offset),
-    Application("emptied-topic", waits_at_an_emptied_topic, is_quiet=True),
 ]

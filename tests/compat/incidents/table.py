@@ -427,7 +427,7 @@ class Row(NamedTuple):
     needs_acls: bool = False
 
 
-BLAME = "its offset does not move|stayed at offset|its member (reads|fetches|does not)"
+BLAME = "stay(s|ed) at offset"
 QUIET = {GROUP_STATUS: "", TOPIC_DESCRIBE: ""}
 LOST = r"WARN .*{} records of NAME-0 were deleted before client NAME \(User:ANONYMOUS at 127.0.0.1\) had read them"
 PENDING = (

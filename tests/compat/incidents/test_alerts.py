@@ -16,7 +16,7 @@ from typing import NamedTuple
 import pytest
 
 from odradek.io.testing import Broker
-from tests.compat.incidents.alerting import APPLICATIONS, LONGEST_INTERVAL_MINUTES, MINUTE_S, SPEED, Application
+from tests.compat.incidents.alerting import APPLICATIONS, MINUTE_S, SPEED, Application
 from tests.compat.incidents.scene import WITH_ACLS, Stage
 from tests.support.promtool import require_promtool, run_rule_tests
 from tests.support.scraping import get
@@ -27,9 +27,9 @@ pytestmark = pytest.mark.timeout(4 * BOUND_S)
 READING_S = 10
 ALERTS_WITHIN = 15 * 60 // READING_S
 """In readings."""
-RUNS_MINUTES = 2 * LONGEST_INTERVAL_MINUTES + 10
-RUNS_MINUTES_MAX = 6 * LONGEST_INTERVAL_MINUTES
-"""The run goes on until each innocent group has been judged. A consumer without membership needs three commits."""
+RUNS_MINUTES = 25
+RUNS_MINUTES_MAX = 180
+"""The run goes on until each innocent group has been judged."""
 RECORD_EVERY_S = 0.5
 
 SETTINGS = WITH_ACLS | {"group.initial.rebalance.delay.ms": "0"}

@@ -5,9 +5,11 @@ import json
 import pytest
 
 from odradek.core.base.commit_progress import CommitProgress, Mover
+from odradek.core.log.producers.producer_txns import Aborted
 from odradek.core.requests import connected_clients
-from odradek.core.wire.node_state import CONNECTIONS, FETCHES, PROGRESS
-from tests.support.exchanges import batch, commit, coordinating, fetch, produce
+from odradek.core.requests.log_tails import markers_from
+from odradek.core.wire.node_state import CONNECTIONS, FETCHES, PROGRESS, TAILS
+from tests.support.exchanges import batch, commit, coordinating, create, fetch, fetching, produce
 from tests.support.noted import about_clients
 from tests.support.secured import acl, as_user, grant, secured
 
@@ -86,6 +88,39 @@ def test_the_last_fetch_of_a_consumer_is_shown_to_its_team(lab, root, permission
 
     found = [(consumer["user"], *entry[:3]) for consumer in report["consumers"] for entry in consumer["offsets"]]
     assert (found, report["partial"]) == ([("User:billing", "t", 0, 3)] * sees, is_partial)
+
+
+def test_a_partition_that_a_fetch_without_a_session_omits_keeps_its_last_fetch(lab, root):
+    create(root, "two", 2)
+    produce(root, "two", batch(b"a"))
+    consumer = lab.connect()
+    consumer.request(fetching("two", (0, 1), (1, 0)), 12)
+    produce(root, "two", batch(b"b"))
+    consumer.request(fetching("two", (0, 1), (1, 0)), 12)  # The fast path answers, and expects offset 2 next.
+    assert not lab.node.broker.sessions[consumer.conn].last_fetch._kept, "the positions have both"
+
+    lab.sleep(1000)
+    consumer.request(fetching("two", (1, 0)), 12)
+
+    (found,) = about_clients(root, subject=FETCHES, topics=("two",))["consumers"]
+    assert found["offsets"] == [["two", 0, 1, 1000], ["two", 1, 0, 0]]
+
+
+@pytest.mark.parametrize(
+    ("aborted", "commit_markers", "first"),
+    [([], 0, 20), ([], 2, 18), ([(15, 19)], 1, 14), ([(5, 9), (15, 18)], 1, 15), ([(10, 13), (15, 19)], 1, 10)],
+)
+def test_the_tail_of_a_log_may_have_its_aborted_transactions_and_a_marker_of_each_producer(
+    aborted, commit_markers, first
+):
+    assert markers_from(20, [Aborted(1, *offsets) for offsets in aborted], commit_markers) == first
+
+
+def test_the_tail_of_a_log_needs_describe(lab, root):
+    viewer, stranger = user(lab, root, "viewer", "DESCRIBE TOPIC t"), user(lab, root, "stranger")
+
+    assert about_clients(viewer, subject=TAILS, topics=("t", "missing"))["partitions"] == [["t", 0, 3, 3]]
+    assert about_clients(stranger, subject=TAILS, topics=("t",))["partitions"] == []
 
 
 def test_connections_have_their_bytes_and_those_of_other_users_need_the_cluster(lab, root):

@@ -125,6 +125,22 @@ def test_each_offset_that_a_consumer_has_missed_is_counted_once():
     assert notes[0].numbers == {"offset": 30, "start": 45, "end": 50}
 
 
+@pytest.mark.parametrize("has_session", [False, True])
+@pytest.mark.parametrize(("reset_to", "skipped"), [(20, []), (50, [{"first": 20, "end": 50}])])
+def test_the_fetch_after_a_deleted_offset_shows_what_the_reset_has_skipped(has_session, reset_to, skipped):
+    _, root, _ = with_topic(1)
+    produce(root, "t", batch(*[b"v"] * 50))
+    session_id = 0
+
+    for epoch, offset in enumerate([5, 5, 5, 5, reset_to, 50, 50]):  # The fast paths take over before the deletion.
+        if epoch == 3:
+            delete_records(root, "t", 20)
+        session = (session_id, epoch) if has_session else (0, -1)
+        session_id = root.request(fetching("t", (0, offset), session=session), 12).session_id
+
+    assert [note.numbers for note in noted(root, NoteKind.RESET_SKIPPED)] == skipped
+
+
 @pytest.mark.parametrize(
     ("settings", "records", "error"),
     [

@@ -44,6 +44,12 @@ NODE_ALERTS = {
 
 GROUP_ALERTS = {"GroupStalled": "stalled", "GroupLostRecords": "overtaken"}
 """The group of `stage_groups` for which each alert fires. Its other groups are innocent."""
+GROUP_GAUGES = {
+    "GroupUnreadable": "odradek_group_unreadable",
+    "GroupFallsBehind": "odradek_group_ageing_seconds",
+    "GroupSkippedRecords": "odradek_group_skipped_records",
+}
+"""The gauge of each further alert. `tests/io/tools/verdicts` shows when the monitor raises them."""
 GROUP_STATUS = "odradek_group_status"
 
 
@@ -153,8 +159,8 @@ def test_each_alert_fires_alone_and_none_for_a_healthy_cluster(pages, tmp_path):
     for name, group in GROUP_ALERTS.items():
         named = f'ALERTS{{consumergroup="{group}"}} unless on () ALERTS{{consumergroup!="{group}"}}'
         cases.append(case(inputs(groups=[group]), [only_firing(f"Odradek{name}"), named], at="20m"))
-    unreadable = {"odradek_group_unreadable": "1x{}"}
-    cases.append(case(inputs(lag=unreadable), [only_firing("OdradekGroupUnreadable")], at="20m"))
+    for name, gauge in GROUP_GAUGES.items():
+        cases.append(case(inputs(lag={gauge: "1x{}"}), [only_firing(f"Odradek{name}")], at="20m"))
     down = {"up": "0x{}"}
     cases.append(case(inputs(lag=down), [only_firing("OdradekLagNotScraped")], at="20m"))
     cases.append(case(inputs(monitor=down, lag=down), [only_firing("OdradekHealthNotScraped")], at="20m"))

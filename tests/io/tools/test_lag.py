@@ -14,6 +14,7 @@ from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.groups import Member, commit
 from odradek.io.client.member import GroupMember
 from odradek.io.testing import Broker
+from odradek.io.tools.causes.sentences import records_behind_transaction
 from odradek.io.tools.lag import ages, burrow
 from odradek.io.tools.lag.metrics import exposition
 from odradek.io.tools.lag.monitor import Monitor, judged
@@ -76,7 +77,9 @@ def test_what_cannot_be_read_keeps_its_values_and_what_is_deleted_goes(client, n
 
     for reading in (without._replace(all_groups=False), report.reading._replace(ends={})):
         group = judged(report, reading, {}).groups[name]
-        assert group.partitions == {behind: report.groups[name].partitions[behind]._replace(is_stale=True)}
+        assert group.partitions == {
+            behind: report.groups[name].partitions[behind]._replace(is_stale=True, verdict=Verdict.UNREADABLE)
+        }
         assert (group.status, group.total_lag, bool(group.unreadable)) == (None, None, True)
     assert judged(report, without, {}).groups == {}
 
@@ -84,8 +87,8 @@ def test_what_cannot_be_read_keeps_its_values_and_what_is_deleted_goes(client, n
 def test_a_group_is_not_shown_as_ok_if_its_partition_cannot_be_read(client, name, behind):
     report = judged(None, Monitor(only=[name]).poll(client).reading._replace(ends={}), {})
 
-    assert glance.of_groups(report)[1][0][3:] == (None, None, None, f"{behind}: {glance.UNREAD}")
-    assert glance.of_partitions(report)[1] == [(name, *behind, 2, None, None, None, None, glance.UNREAD)]
+    assert glance.of_groups(report)[1][0][3:] == (None, None, None, f"{behind}: {Verdict.UNREADABLE.text}")
+    assert glance.of_partitions(report)[1] == [(name, *behind, 2, None, None, None, None, Verdict.UNREADABLE.text)]
 
 
 def test_the_commands_tell_a_stopped_group_from_a_stalled_one(odradek, at_broker, name, behind):
@@ -203,10 +206,9 @@ def test_a_group_behind_an_open_transaction_has_an_age_and_is_not_blamed(odradek
         report = monitor.poll(client)
     waiting = report.groups[name].worst
     assert waiting.seconds == (report.reading.at_ms - 6000) / 1000
-    assert waiting._replace(verdict=Verdict.STUCK).meaning.startswith("consumers with read_committed wait for the open")
     (row,) = odradek("group", "describe", name, "--status", "--watch", 0.1, "-o", "json", "-b", brokers).objects
     assert f"at offset 5 of {behind}: it has the transactional id {name}, which began" in row["why"]
-    (command,) = recommended_commands(waiting._replace(verdict=Verdict.STUCK).meaning)
+    (command,) = recommended_commands(records_behind_transaction([behind], 5, None, 0).advice)
     assert 5 in [
         listed_row["start_offset"]
         for listed_row in odradek.ok(*command.split()[1:], "-o", "json", "-b", brokers).objects

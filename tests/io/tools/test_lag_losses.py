@@ -98,10 +98,10 @@ def test_a_commit_and_a_purge_between_two_requests_are_no_loss(admin, monkeypatc
     admin.commit("g", {PARTITION: 2})
     read_logs = reading._read_logs
 
-    def after_a_purge(*arguments):
+    def after_a_purge(*arguments, **options):
         admin.commit("g", {PARTITION: 8})
         admin.delete_records({PARTITION: 8}).checked()
-        return read_logs(*arguments)
+        return read_logs(*arguments, **options)
 
     monkeypatch.setattr(reading, "_read_logs", after_a_purge)
 

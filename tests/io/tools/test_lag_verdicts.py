@@ -4,13 +4,16 @@ import pytest
 
 from odradek.io.client import Client, Cluster, Topic, TopicPartition
 from odradek.io.client.admin.groups import Group, Member
+from odradek.io.client.admin.offsets import EARLIEST, offsets_on
 from odradek.io.client.admin.topics import grow_topic
 from odradek.io.client.fetcher import fetch_batches
 from odradek.io.client.member import GroupMember
+from odradek.io.tools.lag import burrow, reading
+from odradek.io.tools.lag.judge import CRASH_LOOP_ENDS_MS, FIRST_INTERVAL_MS
 from odradek.io.tools.lag.monitor import Monitor, judged
 from odradek.io.tools.lag.reading import Reading
-from odradek.io.tools.lag.verdict import CRASH_LOOP_ENDS_MS, FIRST_INTERVAL_MS, Status, Verdict
-from odradek.io.tools.lag.window import FLOORS_MAX, WINDOW
+from odradek.io.tools.lag.verdict import Status, Verdict
+from odradek.io.tools.lag.window import BACKLOG_COMMITS_MAX, WINDOW
 from tests.io.web.console.console_scene import record, topic, write
 from tests.support.lab_cluster import LabCluster
 from tests.support.lab_sockets import connect, hide_node_state, wall_ms
@@ -39,16 +42,27 @@ def by(member, readings):
 
 
 WORKING = by("a", [(n, 1000) for n in range(12)])
-BURSTS = WINDOW * (FLOORS_MAX + 2)
+LONG = range(BACKLOG_COMMITS_MAX)
 
 SERIES = {
     "a large lag that stays": (by("a", [(100 * n, 100 * n + 10**6) for n in range(20)]), Verdict.KEEPS_UP),
     "a lag that shrinks": (by("a", [(100 * n, 50 * n + 10**6) for n in range(20)]), Verdict.KEEPS_UP),
     "a lag that grows": (by("a", [(50 * n, 100 * n + 1) for n in range(20)]), Verdict.FALLS_BEHIND),
     "a lag that grows in bursts": (
-        by("a", [(90 * n, 500 * (n // 5 + 2)) for n in range(BURSTS)]),
+        by("a", [(90 * n, 500 * (n // 5 + 2)) for n in LONG]),
         Verdict.FALLS_BEHIND,
     ),
+    "a lag that is steady after a step": (
+        by("a", [(n, n + (900 if n > 150 else 500)) for n in LONG]),
+        Verdict.KEEPS_UP,
+    ),
+    "a lag that wavers": (by("a", [(100 * n, 100 * n + 5000 + n * 37 % 90) for n in LONG]), Verdict.KEEPS_UP),
+    "a crawl after a steady lag": (
+        by("a", [(100 * n, 100 * n + 5000 + n * 37 % 90) for n in range(19)] + [(1801, 7500)]),
+        Verdict.TOO_EARLY,
+    ),
+    "an offset beyond the end": (by("a", [(100_040, 128)]), Verdict.BEYOND_END),
+    "offsets of another cluster": (by(None, [(100_040, 128)]), Verdict.STOPPED_BEYOND_END),
     "readings that drift against commits": (by("a", [(99 * n, 100 * n + 1) for n in range(20)]), Verdict.KEEPS_UP),
     "an idle topic": (by("a", [(5, 5)] * 30), Verdict.KEEPS_UP),
     "the first record after a quiet night": (by("a", [(5, 5)] * 30 + [(5, 6)]), Verdict.KEEPS_UP),
@@ -61,7 +75,10 @@ SERIES = {
     "a reset that was made up for": (by("a", [(50, 50), (10, 50), (50, 60)]), Verdict.KEEPS_UP),
     "a stall after an outage": (WORKING + by(None, [(11, 1000)] * 99) + by("b", [(12, 1000)] * WINDOW), Verdict.STUCK),
     "a stall after a stall": (WORKING + by("a", [(11, 1000)] * 99 + [(12, 1000)] * WINDOW), Verdict.STUCK),
-    "a stall that a restart does not end": (WORKING + by("a", [(11, 1000)] * 20) + [(11, 1000, "b")], Verdict.STUCK),
+    "a stall that a restart does not end": (
+        WORKING + by("a", [(11, 1000)] * 20) + [(11, 1000, "b")],
+        Verdict.STILL_STUCK,
+    ),
     "a reset of a stopped group": (WORKING + by(None, [(11, 1000)] * 99 + [(12, 1000)] * WINDOW), Verdict.STOPPED),
     "a reset of a group without members": (by(None, [(1, 9)] * 99 + [(2, 9)] * WINDOW), Verdict.STOPPED),
     "the start of a nightly job": (WORKING + by(None, [(11, 1000)] * 99) + [(11, 1000, "b")], Verdict.TOO_EARLY),
@@ -164,28 +181,22 @@ def test_runs_of_a_job_that_found_nothing_to_read_are_no_crash_loop(scene):
     assert scene.first_look().worst.verdict is Verdict.STOPPED
 
 
-FETCHES = {
-    "advance": (lambda number: 1 + number, Verdict.DOES_NOT_COMMIT, Verdict.KEEPS_UP),
-    "repeat": (lambda number: 1, Verdict.FETCHES_AGAIN, Verdict.FETCHES_AGAIN),
-    "end": (lambda number: 1 if number == 0 else None, Verdict.DOES_NOT_FETCH, Verdict.DOES_NOT_FETCH),
-}
+def test_a_group_whose_only_member_has_no_partition_is_not_ok(scene):
+    GroupMember(scene.app, "g", ("misspelt",)).join()
+
+    assert scene.first_look().verdict is Verdict.IDLE_MEMBERS
 
 
-@pytest.mark.parametrize("has_committed", [True, False])
-@pytest.mark.parametrize("case", FETCHES)
-def test_the_verdict_on_a_member_whose_fetches(scene, case, has_committed):
-    offset_at, with_commit, without_commit = FETCHES[case]
-    member = scene.join()
-    if has_committed:
-        member.commit({PARTITION: 1})
+def test_an_offset_behind_an_open_transaction_is_not_beyond_the_end(scene, monkeypatch):
     scene.write(3)
+    scene.admin.commit("g", {PARTITION: 3})
+    monkeypatch.setattr(
+        reading,
+        "offsets_on",
+        lambda link, wanted, stable: offsets_on(link, dict.fromkeys(wanted, EARLIEST) if stable else wanted),
+    )
 
-    def step(number):
-        scene.write()
-        if (offset := offset_at(number)) is not None:
-            scene.fetch(offset)
-
-    assert scene.watch(step).worst.verdict is (with_commit if has_committed else without_commit)
+    assert Monitor(stable=True).poll(scene.admin).groups["g"].status is Status.OK
 
 
 def test_without_the_nodes_facts_a_group_that_never_commits_is_unknown(scene, monkeypatch):
@@ -231,7 +242,7 @@ def test_a_partition_that_no_member_has_is_a_stall_but_a_former_topic_is_not(sce
     scene.admin.delete_records({former: 5}).checked()
     member = scene.join()
     group = scene.watch(lambda number: None)
-    assert (group.status, group.lost, group.burrow_status) == (Status.OK, 0, Status.ERR)
+    assert (group.status, group.lost, burrow.group_status(group)) == (Status.OK, 0, Status.ERR)
 
     grow_topic(scene.admin, "t", 2)
     scene.admin.forget()

@@ -13,8 +13,8 @@ from odradek.core.errors import BoundExceeded, ErrorCode
 from odradek.core.features.groups.context.kinds import CLASSIC, AnyGroup, GroupRules
 from odradek.core.features.groups.history import events
 from odradek.core.features.groups.history.histories import ShardHistories
-from odradek.core.features.groups.stored.memory_budget import GroupMemory, empty_weight
 from odradek.core.features.groups.history.progress import MemberOrigin
+from odradek.core.features.groups.stored.memory_budget import GroupMemory, empty_weight
 from odradek.core.types import Offset, WallMs
 
 if TYPE_CHECKING:

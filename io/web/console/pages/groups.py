@@ -26,6 +26,7 @@ from odradek.io.tools.destructive import steps
 from odradek.io.tools.formats.moments import AT, END, START, TIME, Moment
 from odradek.io.tools.groups.offset_reset import SHIFT, new_offsets
 from odradek.io.tools.groups.rebalances import summarize
+from odradek.io.tools.lag.judge import judge
 from odradek.io.tools.lag.observation import by_importance
 from odradek.io.tools.lag.verdict import Status
 from odradek.io.web.console.errors import Rejected
@@ -67,7 +68,7 @@ def single(visit: Visit) -> Response:
         return visit.render("error", failure=error, observations=observations)
     rows = sorted(
         group.detail.partitions.values(),
-        key=lambda lag: (-URGENCY.get(group.detail.status_of(lag) or Status.OK, 0), -lag.lag, lag.place),
+        key=lambda lag: (-URGENCY.get(lag.status or Status.OK, 0), -lag.lag, lag.place),
     )
     table = listing(visit, rows, ("place", "lag", "seconds") if visit.text("sort") else (), lambda lag: str(lag.place))
     readers = Counter(partition for member in group.detail.group.members for partition in member.assigned or ())
@@ -77,7 +78,7 @@ def single(visit: Visit) -> Response:
         table=table,
         by_topic=by_topic,
         readers=readers,
-        troubled=sum(group.detail.status_of(lag) not in (None, Status.OK) for lag in rows),
+        troubled=sum(lag.is_troubled for lag in rows),
         **_history(visit, group),
         **_waiting(visit, group),
     )
@@ -93,7 +94,7 @@ def _observed(visit: Visit, group: GroupRow) -> GroupRow:
         fresh = observe_group(client, report, group.name, reads_records=visit.options.may_quote_keys).observations
     causes = {observation.cause for observation in fresh}
     earlier = [observation for observation in group.detail.observations if observation.cause not in causes]
-    return group._replace(detail=group.detail._replace(observations=by_importance([*fresh, *earlier])))
+    return group._replace(detail=judge(group.detail._replace(observations=by_importance([*fresh, *earlier]))))
 
 
 def _waiting(visit: Visit, group: GroupRow) -> dict[str, Any]:

@@ -74,16 +74,16 @@ def test_a_past_loss_warns_for_15_minutes_and_leaves_the_status_of_burrow(admin,
     member.commit({PARTITION: 10})
 
     report = poll()
-    assert (report.groups["g"].overall_status, report.groups["g"].lost) == (Status.WARN, 6)
+    assert (report.groups["g"].status, report.groups["g"].lost) == (Status.WARN, 6)
     assert burrow.answer(report, f"{burrow.PREFIX}/local/consumer/g/status")[1]["status"]["status"] == "OK"
     assert 'odradek_group_lost_records{consumergroup="g"} 6\n' in exposition(report)
     assert 'odradek_group_cause{consumergroup="g",cause="records-lost"} 1\n' in exposition(report)
 
     cluster.run(LOSS_MS - 60_000)
-    assert poll().groups["g"].overall_status is Status.WARN
+    assert poll().groups["g"].status is Status.WARN
     cluster.run(120_000)
     report = poll()
-    assert (report.groups["g"].overall_status, report.groups["g"].reason) == (Status.OK, "")
+    assert (report.groups["g"].status, report.groups["g"].reason) == (Status.OK, "")
     assert 'odradek_group_lost_records{consumergroup="g"} 0\n' in exposition(report)
     assert [(observation.cause, observation.is_recent) for observation in report.groups["g"].observations] == [
         (Cause.RECORDS_LOST, False)
@@ -104,6 +104,39 @@ def test_a_second_loss_adds_to_the_first(admin, poll):
     assert poll().groups["g"].lost == 7
 
 
+def test_a_loss_of_a_stopped_group_grows_old(admin, cluster, poll):
+    admin.commit("g", {PARTITION: 0})
+    admin.delete_records({PARTITION: 3}).checked()
+    poll()
+    admin.commit("g", {PARTITION: 4})
+    admin.delete_records({PARTITION: 8}).checked()
+    poll()
+
+    cluster.run(120_000)
+
+    assert "7 records of t-0 were deleted before the group had read them, last 2 min ago" in poll().groups["g"].reason
+
+
+def test_skipped_records_are_reported_with_the_way_back_until_the_group_takes_it(admin, poll):
+    admin.commit("g", {PARTITION: 1})
+    admin.delete_records({PARTITION: 3}).checked()
+    consumer = application(admin)
+    member = joined(consumer)
+    for offset in (1, 10):
+        jump(consumer, offset)
+    member.commit({PARTITION: 10})
+    member.leave()
+
+    def skips():
+        return [found for found in poll().groups["g"].observations if found.cause is Cause.RECORDS_SKIPPED]
+
+    (found,) = skips()
+    assert (poll().groups["g"].lost, found.skipped) == (2, 7)
+    assert recommended_commands(found.advice) == ["odradek group reset-offsets g --topic t:0 --to 3"]
+    admin.commit("g", {PARTITION: 3})
+    assert skips() == []
+
+
 def test_a_member_at_an_emptied_log_has_no_stall_and_its_loss_lapses(admin, cluster, poll, monkeypatch):
     monkeypatch.setattr("odradek.io.client.member.SESSION_TIMEOUT_MS", 2 * LOSS_MS)
     admin.commit("g", {PARTITION: 2})
@@ -113,9 +146,9 @@ def test_a_member_at_an_emptied_log_has_no_stall_and_its_loss_lapses(admin, clus
     jump(consumer, 2)
 
     group = [poll() for _ in range(WINDOW)][-1].groups["g"]
-    assert (group.overall_status, group.lost, group.stalled_partitions, group.lag) == (Status.WARN, 8, 0, 0)
+    assert (group.status, group.lost, group.stalled_partitions, group.lag) == (Status.WARN, 8, 0, 0)
     cluster.run(LOSS_MS + 1000)
-    assert (poll().groups["g"].overall_status, poll().groups["g"].lost) == (Status.OK, 0)
+    assert (poll().groups["g"].status, poll().groups["g"].lost) == (Status.OK, 0)
 
 
 def test_a_reader_that_looks_like_a_member_is_no_loss_of_a_group_that_had_committed_those_records(admin, cluster, poll):
@@ -125,7 +158,7 @@ def test_a_reader_that_looks_like_a_member_is_no_loss_of_a_group_that_had_commit
 
     jump(application(admin), 0)
 
-    assert (poll().groups["g"].overall_status, poll().groups["g"].lost) == (Status.OK, 0)
+    assert (poll().groups["g"].status, poll().groups["g"].lost) == (Status.OK, 0)
 
 
 def test_only_groups_that_may_keep_rebalancing_need_a_turn_and_they_have_no_status_until_then(admin):
@@ -138,7 +171,7 @@ def test_only_groups_that_may_keep_rebalancing_need_a_turn_and_they_have_no_stat
 
     report = CauseWatch(groups_per_poll=1, seconds_per_poll=5.0).poll(admin, Monitor().poll(admin))
 
-    assert [group.overall_status for group in report.groups.values()] == [Status.OK, Status.WARN, None]
+    assert [group.status for group in report.groups.values()] == [Status.OK, Status.WARN, None]
 
 
 def test_no_group_is_ok_while_the_notes_cannot_be_read(admin, poll, monkeypatch):
@@ -149,7 +182,7 @@ def test_no_group_is_ok_while_the_notes_cannot_be_read(admin, poll, monkeypatch)
 
     monkeypatch.setattr(notes, "_of_node", time_out)
 
-    assert poll().groups["g"].overall_status is None
+    assert poll().groups["g"].status is None
 
 
 def test_without_notes_a_loss_that_the_watch_has_seen_outlasts_the_next_commit(admin, poll, without_notes):
@@ -161,7 +194,7 @@ def test_without_notes_a_loss_that_the_watch_has_seen_outlasts_the_next_commit(a
     member.commit({PARTITION: 10})
 
     report = poll()
-    assert (report.groups["g"].overall_status, report.groups["g"].lost) == (Status.WARN, 6)
+    assert (report.groups["g"].status, report.groups["g"].lost) == (Status.WARN, 6)
     assert observe_group(admin, report, "g").lost == 6
 
 

@@ -89,7 +89,7 @@ def test_a_group_leads_with_its_verdict_and_cause_also_after_a_refresh(page, wor
         wait_for_refresh(page)
         look(page, "cause", TRANSACTIONAL_ID)
         expect(cause.locator("code")).to_contain_text(f"-b {world.config['bootstrap.servers']}")
-        expect(cause).not_to_contain_text("its offset does not move")
+        expect(cause).not_to_contain_text("stays at offset")
         order = page.evaluate("[...document.querySelectorAll('main .card, #rebalances')].map(part => part.id)")
         assert (order[0], "rebalances" in order) == ("cause", True)
         assert page.locator("#history td:nth-child(2)").all_inner_texts() == ["rebalance", "member joined"]

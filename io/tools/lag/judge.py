@@ -1,0 +1,178 @@
+"""This module decides every status of a group. The commands, the console and the monitor only show its verdicts.
+
+Invariant: OK needs evidence: the group reads something, its offset is within the log, and it is not falling behind. A
+stall needs evidence too. Without either, the verdict has no status. No rule has a threshold of lag.
+"""
+
+from odradek.core.base.commit_progress import Mover
+from odradek.io.client.admin.groups import STABLE
+from odradek.io.tools.lag.observation import HOLDS_BACK_MEMBERS
+from odradek.io.tools.lag.report import Basis, GroupLag, Ownership, PartitionLag
+from odradek.io.tools.lag.verdict import Status, Verdict
+from odradek.io.tools.lag.window import WINDOW, Trend
+
+CRASH_LOOP_VISITS = 2
+"""So many members in a row must have come and gone. One is an ordinary restart."""
+CRASH_LOOP_ENDS_MS = 15 * 60_000
+"""A crash loop is over if no member has left for this long. Kubernetes waits at most five minutes for a restart."""
+
+FIRST_INTERVAL_MS = 60 * 60_000
+"""A new coordinator does not know how often a group commits. A member that fetches gets this long to show it."""
+
+LONG_POLL_MS = 30_000
+"""A fetch at the end of a log may wait for this long."""
+SILENCE_MS = 20_000
+"""By default, clients send a heartbeat every 3 or 5 s."""
+REPEATS_MIN = 2
+"""A single repeat may be the fetch that got the first record after a wait at the end of the log."""
+REPEAT_ENDS_MS = 60_000
+
+_WITHOUT_OWNER = {
+    Ownership.REBALANCING: Verdict.REBALANCING,
+    Ownership.UNASSIGNED: Verdict.UNASSIGNED,
+    Ownership.IDLE_MEMBERS: Verdict.UNSUBSCRIBED,
+    Ownership.NOBODY: Verdict.STOPPED,
+}
+
+
+def judge(group: GroupLag) -> GroupLag:
+    """Return the group with a verdict on each partition and on the whole. Call it again after any change of the group,
+    such as new observations."""
+    partitions = {}
+    for partition, lag in group.partitions.items():
+        own = _by_offsets(lag)
+        verdict = _in_its_group(lag, own, group)
+        is_same = own is lag.own_verdict and verdict is lag.verdict
+        partitions[partition] = lag if is_same else lag._replace(own_verdict=own, verdict=verdict)
+    group = group._replace(partitions=partitions)
+    return group._replace(verdict=_of_whole_group(group))
+
+
+def _of_whole_group(group: GroupLag) -> Verdict:
+    worst, members = group.worst, group.group.members
+    if worst is not None and worst.is_troubled:
+        return worst.verdict
+    if any(observation.warns for observation in group.observations):
+        return Verdict.OBSERVED
+    if group.unreadable:
+        return Verdict.UNREADABLE
+    if worst is not None:
+        return worst.verdict
+    if any(member.assigned for member in members):
+        # A client may have had its misspelt topic created automatically.
+        if any(lag.has_new_records for lag in group.partitions.values()):
+            return Verdict.UNUSED_TOPICS
+        return Verdict.UNEXAMINED if group.unexamined else Verdict.KEEPS_UP
+    # A new share group is stable before it has its partitions.
+    is_idle = group.group.state == STABLE and not group.share and {member.assigned for member in members} == {()}
+    return Verdict.IDLE_MEMBERS if is_idle else Verdict.READS_NOTHING
+
+
+def _in_its_group(lag: PartitionLag, own: Verdict, group: GroupLag) -> Verdict:
+    """Combine the verdict `own`, which the offsets of a partition give, with what else is known of its group."""
+    if lag.is_stale:
+        return Verdict.UNREADABLE
+    if lag.is_former:
+        return Verdict.FORMER_TOPIC
+    observations = [observation for observation in group.observations if observation.concerns(lag.place)]
+    if own.status is Status.STALL and own not in (Verdict.LOST, Verdict.BEYOND_END):
+        return Verdict.HELD_BACK if any(found.cause in HOLDS_BACK_MEMBERS for found in observations) else own
+    if not own.is_troubled and any(observation.warns for observation in observations):
+        return Verdict.OBSERVED
+    return Verdict.UNEXAMINED if group.unexamined and own is Verdict.KEEPS_UP else own
+
+
+def _by_offsets(lag: PartitionLag) -> Verdict:
+    by_progress = _by_progress(lag)
+    if lag.lost and not lag.is_loss_over:
+        if not (lag.is_loss_certain or by_progress.is_stuck):
+            return Verdict.MAYBE_LOST
+        return Verdict.LOST if lag.ownership.is_attended else Verdict.STOPPED_AND_LOST
+    if lag.is_beyond_end:
+        return Verdict.BEYOND_END if lag.ownership.is_attended else Verdict.STOPPED_BEYOND_END
+    return Verdict.MAYBE_MARKERS if by_progress.is_stuck and lag.age.may_be_drained else by_progress
+
+
+def _by_progress(lag: PartitionLag) -> Verdict:
+    window = lag.window
+    if not window.waiting:
+        return Verdict.IDLE_MEMBERS if lag.ownership is Ownership.IDLE_MEMBERS else Verdict.KEEPS_UP
+    if _is_crash_loop(lag):
+        return Verdict.CRASH_LOOP
+    if window.waiting < WINDOW or window.at_ms - window.waiting_since < 2 * lag.interval_ms:
+        return _before_a_commit_is_due(lag)
+    if window.steady < WINDOW or window.at_ms - window.steady_since < 2 * lag.interval_ms:
+        # A member that has just come gets its own time. But a restart is no progress, and so ends no stall.
+        return Verdict.STILL_STUCK if lag.was_stalled else Verdict.TOO_EARLY
+    return _WITHOUT_OWNER.get(lag.ownership) or _of_stuck_member(lag)
+
+
+def _is_crash_loop(lag: PartitionLag) -> bool:
+    window = lag.window
+    # The runs of a job that found nothing to read are no crashes.
+    failed = [visit for visit in lag.progress.visits if visit.joined_at >= window.waiting_since]
+    return (
+        lag.committed
+        and len(failed) >= CRASH_LOOP_VISITS
+        and window.waiting >= WINDOW
+        and window.at_ms - window.waiting_since >= 2 * lag.progress.usual_interval_ms
+        and window.at_ms - failed[-1].left_at <= CRASH_LOOP_ENDS_MS
+    )
+
+
+def _before_a_commit_is_due(lag: PartitionLag) -> Verdict:
+    window = lag.window
+    if window.has_gone_back:
+        return Verdict.REWOUND
+    if not _has_seen_progress(lag):
+        return Verdict.TOO_EARLY
+    if window.has_caught_up or (len(window.commits) == 1 and _has_no_backlog(lag)):
+        return Verdict.KEEPS_UP
+    if window.readings < WINDOW:
+        return Verdict.TOO_EARLY
+    by_trend = {Trend.HOLDS: Verdict.KEEPS_UP, Trend.LAG_GROWS: Verdict.LAG_GROWS, Trend.AGEING: Verdict.FALLS_BEHIND}
+    return by_trend.get(window.backlog.trend, Verdict.TOO_EARLY)
+
+
+def _has_seen_progress(lag: PartitionLag) -> bool:
+    """Whether the last move of the position was that of a consumer which may still run."""
+    if not lag.ownership.is_attended:
+        return lag.is_standalone
+    if lag.committed and lag.progress.mover is not Mover.UNKNOWN:
+        return lag.progress.mover is Mover.MEMBER
+    return len(lag.window.commits) > 1 or lag.window.has_caught_up
+
+
+def _has_no_backlog(lag: PartitionLag) -> bool:
+    """Whether the first record that waits is so young that the last commit could hardly have covered it."""
+    since_commit_ms = lag.window.at_ms - lag.progress.moved_at
+    return lag.age.ms is not None and lag.age.ms <= since_commit_ms + max(lag.interval_ms, lag.reading_ms)
+
+
+def _of_stuck_member(lag: PartitionLag) -> Verdict:
+    """Say why the owner of a partition makes no progress, although that is overdue."""
+    window, fetching, progress = lag.window, lag.fetching, lag.progress
+    is_silent = lag.silent_ms >= SILENCE_MS
+    if not fetching.is_certain:
+        # A member may rightly begin at the end of the log, so only a record that has come since must be committed.
+        must_commit = lag.committed or (lag.basis is Basis.FIRST_COMMIT and lag.has_new_records)
+        return Verdict.SILENT if is_silent else Verdict.STUCK if must_commit else Verdict.FETCHES_UNKNOWN
+
+    waited_ms = window.at_ms - window.waiting_since
+    is_at_end = fetching.offset is not None and fetching.offset >= lag.end
+    if fetching.age_ms is None or fetching.age_ms > max(waited_ms // 2, is_at_end * LONG_POLL_MS):
+        return Verdict.SILENT if is_silent else Verdict.DOES_NOT_FETCH
+    is_inherited = progress.mover is Mover.UNKNOWN and lag.committed and not lag.interval_ms
+    if (is_at_end or fetching.has_advanced) and is_inherited and waited_ms < FIRST_INTERVAL_MS:
+        return Verdict.INTERVAL_UNKNOWN
+    if is_at_end and _has_left_only_the_last_record(lag):
+        return Verdict.LAST_RECORD_LEFT
+    if not is_at_end and fetching.repeats >= REPEATS_MIN and fetching.age_ms <= REPEAT_ENDS_MS:
+        return Verdict.FETCHES_AGAIN
+    return Verdict.DOES_NOT_COMMIT if (fetching.offset or 0) > lag.offset else Verdict.STUCK
+
+
+def _has_left_only_the_last_record(lag: PartitionLag) -> bool:
+    """Whether a member has committed the offset of the last record, when that record existed already."""
+    is_older_than_commit = lag.age.ms is not None and lag.window.at_ms - lag.age.ms <= lag.progress.moved_at
+    return lag.progress.mover is Mover.MEMBER and lag.end == lag.progress.offset + 1 and is_older_than_commit
