@@ -61,7 +61,7 @@ Thinned(l) == [o \in 1..Len(l) |-> [l[o] EXCEPT !.kept = @ /\ ~Pending(Id(l, o))
 
 Lower(s, t)  == s[1] < t[1] \/ (s[1] = t[1] /\ s[2] < t[2])
 Outdated(b)  == Lower(stamp[b], confirmed)
-Fault(name)  == name \in Acts /\ faults < MaxFaults /\ faults' = faults + 1
+Fault(name)  == name \in Acts /\ faults < MaxFaults /\ faults' = faults + 1     \* defensive: they only bound the model
 All(value)   == [b \in Brokers |-> value]
 (* The records in all files of a broker. *)
 Files(b)     == Kept(log[b]) \union spare[b] \union UNION {Kept(u.log) : u \in {v \in unswapped[b] : v.exists}}
