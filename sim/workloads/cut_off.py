@@ -33,17 +33,16 @@ def fits(plan: Plan) -> bool:
 
 
 def extend(plan: Plan, rng: Random) -> Plan:
-    """Add the producer. In a dense plan, let an early chain begin with a partition that outlasts a session. The other
+    """Add the producer. In a dense plan, let the first chain begin with a partition that outlasts a session. The other
     plans draw such long partitions by themselves."""
     faults = list(plan.faults)
-    for position in dense.early_chains(plan, rng, 1):
-        first = faults[position]
-        if first.kind not in dense.FAULT_WEIGHTS:
-            continue  # Another workload counts on this fault.
+    # Other workloads count on the faults of other kinds that they have put among the chains.
+    firsts = (fault for fault in faults if fault.options.get(aiming.SETTLE_MS) and fault.kind in dense.FAULT_WEIGHTS)
+    if (first := next(firsts, None)) is not None:
         session_ms = int(plan.nodes[0].lives[0].config["broker.session.timeout.ms"])
         options = dense.without_window(first, roles.LEADER, first.options[aiming.SETTLE_MS])
         options |= {"ms": between(rng, 2 * session_ms, 3 * session_ms), "way": chosen(rng, ("in", "both"))}
-        faults[position] = attrs.evolve(first, kind="alone", options=options | {"overlaps": True})
+        faults[faults.index(first)] = attrs.evolve(first, kind="alone", options=options | {"overlaps": True})
     options = everyday.OPTIONS | {"acks": 1, "request_timeout_ms": TIMEOUT_MS}
     client = ClientPlan(name=KIND, kind=KIND, start_ms=0, ops=1, gap_ms=GAP_MS, options=options)
     return attrs.evolve(with_faults(plan, faults), clients=(*plan.clients, client))
