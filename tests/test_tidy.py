@@ -325,6 +325,25 @@ def test_the_client_and_the_tools_take_their_clock_from_the_runtime():
     assert [path for path in users if not path.startswith("cli/start/")] == allowed
 
 
+def dropped_errors(source: Source) -> Iterator[str]:
+    """Each `RESULTS.succeeded` in a function or class that makes no other use of these results."""
+    for scope in source.tree.body:
+        nodes = list(ast.walk(scope))
+        owners = [node.value for node in nodes if isinstance(node, ast.Attribute) and node.attr == "succeeded"]
+        others = [node for node in nodes if isinstance(node, ast.Name | ast.Attribute) and node not in owners]
+        used = {ast.unparse(node) for node in others if isinstance(node.ctx, ast.Load)} if owners else set()
+        yield from (source.at(owner) for owner in owners if ast.unparse(owner) not in used)
+
+
+def test_no_error_of_a_call_is_dropped_without_a_reason():
+    """Use `checked()`, `available(subject)` or `ignoring_errors(because=…)`, or look at `errors` too."""
+    found = [source for source in sources("io") if ".succeeded" in source.text and "broker" not in source.path.parts]
+    assert [place for source in found for place in dropped_errors(source)] == []
+
+    careless, careful = "def f(): return g().succeeded", "def f(results): return results.succeeded, results.errors"
+    assert [len(list(dropped_errors(parsed(ROOT / "io/x.py", text)))) for text in (careless, careful)] == [1, 0]
+
+
 def test_io_never_takes_an_unreadable_path_for_an_absent_one():
     """These methods return False for every error: use `io/base/paths.py`. Those of an `os.DirEntry` do raise."""
     lenient = re.compile(r"(?<!entry)\.(exists|is_file|is_dir)\(|os\.path\.(lexists|isfile|isdir)\b")

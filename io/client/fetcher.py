@@ -30,6 +30,9 @@ from odradek.io.client.retries import Backoff
 from odradek.io.client.tasks import sleep
 from odradek.io.client.unpack import RECORD_BYTES_MAX, Piece, in_pieces, unpacked
 
+TRANSACTION_WAIT_S = 5.0
+"""How long a reader waits for a transaction that hides committed records. Those of busy producers end within it."""
+
 BY_NAME = 12
 """The last version of Fetch that identifies topics by name."""
 

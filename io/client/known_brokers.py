@@ -29,6 +29,8 @@ class KnownBrokers:
         """Whether the latest Metadata response came from one of `addresses`. If it came through a forwarded port or an
         alias, none of them may work, so they get no priority."""
         self._renewed_at = monotonic()
+        self.last_silent: Address | None = None
+        """The broker that last failed to respond where any broker would have done. It is tried after the others."""
 
     def update(self, addresses: Iterable[Address], responder: Address) -> None:
         """Record the brokers that the broker at `responder` has listed. A broker that is starting may list none."""
@@ -41,7 +43,7 @@ class KnownBrokers:
         """Sort a client's addresses, which include its bootstrap servers, so that the live brokers come first. An
         attempt to connect to a machine that no longer exists may take its whole timeout."""
         live = self.addresses if self._are_reachable else ()
-        return sorted(candidates, key=lambda address: address not in live)
+        return sorted(candidates, key=lambda address: (address not in live, address == self.last_silent))
 
     def start_refresh_if_due(self) -> bool:
         """Return whether the caller should request the list again. That is true at most once in `MAX_AGE_S`."""

@@ -12,6 +12,7 @@ class Results[K, V](dict[K, V | ClientError]):
 
     @property
     def succeeded(self) -> dict[K, V]:
+        """The values of the items that have succeeded, for a caller that also looks at `errors`."""
         return {key: result for key, result in self.items() if not isinstance(result, ClientError)}
 
     @property
@@ -23,6 +24,14 @@ class Results[K, V](dict[K, V | ClientError]):
         `subject` names that part, and may have `{}` for the item."""
         for key, error in self.errors.items():
             note(subject.format(key), error)
+        return self.succeeded
+
+    def available_or_raise(self, subject: str) -> dict[K, V]:
+        """Like `available`, but raise the first error if no item has succeeded."""
+        return self.available(subject) if self.succeeded else self.checked()
+
+    def ignoring_errors(self, *, because: str) -> dict[K, V]:
+        """Return the values of the items that have succeeded. `because` tells the reader why that misleads nobody."""
         return self.succeeded
 
     def checked(self) -> dict[K, V]:

@@ -42,11 +42,11 @@ from odradek.io.client.admin.groups import (
 )
 from odradek.io.client.admin.lag import ConsumerLag, lag_of, log_ends, offsets_in
 from odradek.io.client.errors import ClientError, ServerError
-from odradek.io.client.results import Results
 from odradek.io.client.tasks import await_earlier_tasks, together
 from odradek.io.tools.destructive import steps
 
 PROG = "odradek group"
+UNKNOWN_LAGS = "the lags of some partitions"
 COLUMNS = (
     "GROUP",
     "TOPIC",
@@ -179,8 +179,8 @@ def _prepared(args: argparse.Namespace, connected: Client, state: GroupState) ->
         return partial(show_waiting, state, read_waiting(connected, state), args.output)
     if args.state or args.members:
         return partial(_show_group, args, state)
-    ends = log_ends(connected, state.group, state.positions, args.read_committed, show_vanished)
-    waiting = read_waiting_briefly(connected, state, ends.succeeded)
+    ends = log_ends(connected, state.group, state.positions, args.read_committed, show_vanished).available(UNKNOWN_LAGS)
+    waiting = read_waiting_briefly(connected, state, ends)
     return partial(_show_offsets, args, state, ends, waiting, hidden_topics_of(connected, state.group.name))
 
 
@@ -222,7 +222,7 @@ def _title(state: GroupState) -> str:
 def _show_offsets(
     args: argparse.Namespace,
     state: GroupState,
-    ends: Results[TopicPartition, int],
+    ends: Mapping[TopicPartition, int],
     waiting: Waiting,
     hidden_topics: int,
 ) -> None:
@@ -237,13 +237,12 @@ def _show_offsets(
         print(f"{_title(state)} has no active members.", file=sys.stderr)
     elif group.state != "Stable":
         print(f"Warning: {_title(state)} is rebalancing.", file=sys.stderr)
-    lag = lag_of(group, offsets_in(committed, ends.succeeded), ends.succeeded)
+    lag = lag_of(group, offsets_in(committed, ends), ends)
     if state.type == SHARE:
         _show(args, (*COLUMNS, "START-OFFSET", "MEMBERS"), None, _share_rows(lag, committed))
         mention_waiting(state, waiting)
     else:
         _show(args, COLUMNS, None, lag_rows(lag))
-    warn(dict.fromkeys(f"the end of a log is not known: {error}" for error in ends.errors.values()))
 
 
 def _share_rows(lag: ConsumerLag, positions: Mapping[TopicPartition, Position]) -> list[Row]:
@@ -258,7 +257,8 @@ def offsets_of(
     connected: Client, group: Group, committed: Mapping[TopicPartition, int], stable: bool = False
 ) -> list[Row]:
     """Read the log end offsets of a group's partitions, and build its table rows for `COLUMNS`."""
-    return lag_rows(lag_of(group, committed, log_ends(connected, group, committed, stable, show_vanished).succeeded))
+    ends = log_ends(connected, group, committed, stable, show_vanished).available(UNKNOWN_LAGS)
+    return lag_rows(lag_of(group, committed, ends))
 
 
 def lag_rows(lag: ConsumerLag) -> list[Row]:

@@ -69,7 +69,8 @@ def show_waiting(state: GroupState, found: Waiting, output: str) -> int:
 def mention_waiting(state: GroupState, found: Waiting) -> None:
     """If records wait, say so on standard error, because they count as lag."""
     _show_limits(found)
-    if ranges := [waiting for ranges in found.records.succeeded.values() for waiting in ranges]:
+    by_partition = found.records.ignoring_errors(because="this is only a hint, and --waiting shows the errors")
+    if ranges := [waiting for ranges in by_partition.values() for waiting in ranges]:
         count = plural(sum(waiting.records for waiting in ranges), "record")
         due = _local_time(min(waiting.until for waiting in ranges))
         command = shown(shlex.join(["odradek", "group", "describe", state.group.name, "--waiting"]))

@@ -79,13 +79,14 @@ def listing(argv: list[str]) -> int:
 def _misdirected(connected: Client, nodes: list[Node], cluster_id: str | None) -> dict[int, ClientError]:
     """Return an error for each broker at whose advertised address another node responds."""
     is_other = together(nodes, lambda node: reaches_another_node(connected.at(node.address), node.id, cluster_id))
+    responses = is_other.ignoring_errors(because="the request for the directories reports a silent broker")
     return {
         node.id: ClientError(
             f"another node answers at {node.address}, the address that broker {node.id} advertises: "
             "give each broker an address of its own in advertised.listeners"
         )
         for node in nodes
-        if is_other.succeeded.get(node)
+        if responses.get(node)
     }
 
 

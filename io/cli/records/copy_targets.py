@@ -216,7 +216,7 @@ class CopyTargets:
     def _look_up(self, name: str) -> _Topic | None:
         """Describe a topic; None if it does not exist, or is hidden from this user."""
         if name not in self._topics:
-            metadata = self._client.find_topics([name]).succeeded.get(name)
+            metadata = self._client.find_topic(name)
             self._topics[name] = None if metadata is None else self._described(name, len(metadata.partitions))
         return self._topics[name]
 

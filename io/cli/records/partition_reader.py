@@ -18,12 +18,10 @@ from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.offsets import LATEST, offsets_at
 from odradek.io.client.columns import columns_of
 from odradek.io.client.errors import ServerError
-from odradek.io.client.fetcher import Chunk, Fetcher, TopicReplaced, first_record
+from odradek.io.client.fetcher import TRANSACTION_WAIT_S, Chunk, Fetcher, TopicReplaced, first_record
 from odradek.io.client.tasks import sleep, together
 
 IDLE_S = 0.1
-TRANSACTION_WAIT_S = 5.0
-"""How long `-e` waits for a transaction that hides committed records. Those of busy producers end within that time."""
 
 
 class PartitionReader:

@@ -85,9 +85,7 @@ def rights_on_cluster(client: Client) -> int | None:
     report it."""
     if not client.retry(client.any).has(DescribeClusterRequest):
         return None
-    response = client.retry(
-        lambda: client.any().ask(DescribeClusterRequest(include_cluster_authorized_operations=True))
-    )
+    response = client.retry(lambda: client.ask_any(DescribeClusterRequest(include_cluster_authorized_operations=True)))
     check(response.error_code, "the cluster", response.error_message)
     return response.cluster_authorized_operations if response.cluster_authorized_operations >= 0 else None
 
@@ -100,7 +98,7 @@ def rights_on_topics(client: Client, names: Sequence[str]) -> dict[str, int]:
     request = MetadataRequest(topics=topics, allow_auto_topic_creation=False, include_topic_authorized_operations=True)
     return {
         topic.name: topic.topic_authorized_operations
-        for topic in client.retry(lambda: client.any().ask(request)).topics
+        for topic in client.retry(lambda: client.ask_any(request)).topics
         if topic.name and not topic.error_code and topic.topic_authorized_operations >= 0
     }
 
@@ -114,7 +112,7 @@ def unreadable_topics(client: Client, names: Sequence[str]) -> set[str]:
 def list_acls(client: Client, wanted: AclFilter = ALL) -> list[Acl]:
     """Return the ACLs that match a filter, sorted. Raises `ServerError` with SECURITY_DISABLED if the cluster has no
     authorizer."""
-    response = client.retry(lambda: client.any().ask(DescribeAclsRequest(**as_fields(wanted, FILTER))))
+    response = client.retry(lambda: client.ask_any(DescribeAclsRequest(**as_fields(wanted, FILTER))))
     check(response.error_code, "ACLs", response.error_message)
     return sorted(
         Acl(*of_fields(resource, ENTRY[:3]), *of_fields(entry, ENTRY[3:]))

@@ -30,7 +30,7 @@ def list_connections(client: Client, brokers: Iterable[int] | None = None) -> li
     """Return the connections to these brokers (None: all live ones), by broker and then the oldest first. Raises
     `ClientError` if no broker reports any, as against Apache Kafka."""
     results = client.each_broker(lambda node, link: connections_at(link, node), brokers)
-    reports = (results.available("the connections of broker {}") if results.succeeded else results.checked()).values()
+    reports = results.available_or_raise("the connections of broker {}").values()
     if any(report.hidden for report in reports):
         missing.note_hidden("connections")
     return [connection for report in reports for connection in report.listed]

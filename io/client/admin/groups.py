@@ -28,7 +28,7 @@ from odradek.core.wire.commits import (
 from odradek.core.wire.groups import DeleteGroupsRequest, ListGroupsRequest
 from odradek.core.wire.membership import FindCoordinatorRequest
 from odradek.io.client import Client, TopicPartition
-from odradek.io.client.admin.fenced import note_missing_coordinators
+from odradek.io.client.admin.fenced import missing_coordinators, of_live_brokers
 from odradek.io.client.admin.group_kinds import CLASSIC, CONSUMER, GROUPS_AT_ONCE, SHARE, describe_at
 from odradek.io.client.admin.group_kinds import DEAD as DEAD  # noqa: PLC0414 - these three are part of this module's interface
 from odradek.io.client.admin.group_kinds import Group as Group  # noqa: PLC0414
@@ -100,15 +100,16 @@ class GroupState(NamedTuple):
 
 
 def groups_by_broker(client: Client) -> Results[int, list[Listed]]:
-    """The groups that each broker coordinates."""
+    """The groups that each broker coordinates. A broker that is down has an error, unless others have taken over."""
     live = client.nodes()
-    note_missing_coordinators(client, live, OFFSETS_TOPIC, "groups")
-    return client.each_broker(lambda node, link: listed_at(link, f"groups of broker {node}"), live)
+    results: Results[int, list[Listed]] = missing_coordinators(client, live, OFFSETS_TOPIC, "groups")
+    results |= client.each_broker(lambda node, link: listed_at(link, f"groups of broker {node}"), live)
+    return results
 
 
 def list_groups(client: Client) -> list[Listed]:
-    """List the groups of all brokers, sorted by name. Raises the first error."""
-    return merged(groups_by_broker(client).checked().values())
+    """List the groups of all brokers, sorted by name. Raises the first error of a live broker."""
+    return merged(of_live_brokers(groups_by_broker(client), "the groups of broker {}").values())
 
 
 def describable_groups(client: Client, names: Iterable[str]) -> list[str]:
@@ -159,8 +160,11 @@ def states_at(
     )
     for kind in (CLASSIC, CONSUMER):  # A group that is not found may have changed its type since it was listed.
         missing = [name for name, error in described.errors.items() if error.code == ErrorCode.GROUP_ID_NOT_FOUND]
-        for name, group in describe_at(link, dict.fromkeys(missing, kind)).succeeded.items():
-            described[name], listed[name] = group, listed[name]._replace(type=kind)
+        for name, group in describe_at(link, dict.fromkeys(missing, kind)).items():
+            if isinstance(group, Group):
+                described[name], listed[name] = group, listed[name]._replace(type=kind)
+            elif group.retriable:  # It may exist, so it must not be reported as deleted.
+                described[name] = group
     states: Results[str, GroupState] = Results(described.errors)
     for name, positions in all_positions.items():
         if not isinstance(described.get(name), Group | Unsupported):

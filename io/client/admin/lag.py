@@ -71,11 +71,13 @@ def offsets_in(
 
 def group_lags(client: Client, names: Iterable[str], stable: bool = False) -> Results[str, ConsumerLag]:
     """Return the current lag of each group. A group's committed offsets are read before the log end offsets. With
-    `stable`, lag is measured to the last stable offset."""
+    `stable`, lag is measured to the last stable offset.
+
+    If the end of a log cannot be read, its group gets that error."""
 
     def read_lag(name: str) -> ConsumerLag:
         group, _, positions, _ = group_state(client, name)
-        ends = log_ends(client, group, positions, stable).succeeded
+        ends = log_ends(client, group, positions, stable).checked()
         return lag_of(group, offsets_in(positions, ends), ends)
 
     return together(names, read_lag)

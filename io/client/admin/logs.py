@@ -13,7 +13,7 @@ from odradek.core.wire.offsets import DeleteRecordsPartition, DeleteRecordsReque
 from odradek.io.client import Client, Partition, Topic, TopicPartition, missing
 from odradek.io.client.admin import TIMEOUT_MS, WAIT_S
 from odradek.io.client.admin.configs import TOPIC, read_configs
-from odradek.io.client.admin.fenced import IS_DOWN
+from odradek.io.client.admin.fenced import IS_DOWN, BrokerDown, fenced_brokers
 from odradek.io.client.admin.groups import by_topic
 from odradek.io.client.admin.offsets import LATEST, list_offsets
 from odradek.io.client.errors import ClientError, ServerError, check, error_of
@@ -57,17 +57,21 @@ class PartitionSize(NamedTuple):
 def read_log_dirs(
     client: Client, nodes: Iterable[int] | None = None, *, partitions: Iterable[TopicPartition] | None = None
 ) -> Results[int, list[LogDir]]:
-    """Describe the data directories of these brokers (None: of all live ones), with the logs of these partitions (None:
-    of all)."""
+    """Describe the data directories of these brokers (None: of all, also of those that are down), with the logs of
+    these partitions (None: of all)."""
     topics = None
     if partitions is not None:
         topics = tuple(DescribableLogDirTopic(topic=name, partitions=indexes) for name, indexes in by_topic(partitions))
-    return client.each_broker(partial(_dirs_of, DescribeLogDirsRequest(topics=topics)), nodes)
+    live = client.nodes() if nodes is None else list(nodes)
+    fenced = fenced_brokers(client, live) if nodes is None else []
+    results: Results[int, list[LogDir]] = Results({node: BrokerDown() for node in fenced})
+    results |= client.each_broker(partial(_dirs_of, DescribeLogDirsRequest(topics=topics)), live)
+    return results
 
 
 def log_dirs(client: Client, nodes: Iterable[int] | None = None) -> dict[int, list[LogDir]]:
-    """Describe the data directories of brokers like `read_log_dirs`, but raise the first error."""
-    return read_log_dirs(client, nodes).checked()
+    """Describe the data directories of these brokers (None: of all live ones), and raise the first error."""
+    return read_log_dirs(client, client.nodes() if nodes is None else nodes).checked()
 
 
 def _dirs_of(request: DescribeLogDirsRequest, node: int, link: Link) -> list[LogDir]:
@@ -139,7 +143,8 @@ def known_sum(numbers: Iterable[int | None]) -> int | None:
 def refusals_of_deletion(client: Client, topics: Iterable[str]) -> dict[str, ServerError]:
     """Return an error for each topic whose `cleanup.policy` makes the brokers refuse DeleteRecords. A topic whose
     settings this client cannot read gets no error."""
-    policies = read_configs(client, TOPIC, topics, keys=("cleanup.policy",)).succeeded
+    results = read_configs(client, TOPIC, topics, keys=("cleanup.policy",))
+    policies = results.ignoring_errors(because="the brokers refuse anyway, only with a vaguer error")
     return {
         name: ServerError(ErrorCode.POLICY_VIOLATION, f"topic {name}", ONLY_COMPACTED)
         for name, entries in policies.items()

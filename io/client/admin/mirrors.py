@@ -132,7 +132,9 @@ def describe_mirrors(
     wanted = None if names is None else tuple(names)
     if partitions:
         responses = client.each_broker(lambda node, link: _describe_pages(link, wanted, partitions=True))
-        pages = [page for some in (responses.succeeded or responses.checked()).values() for page in some]
+        with missing.optional():  # Their partitions have no status.
+            by_broker = responses.available_or_raise("the mirrored partitions of broker {}")
+        pages = [page for some in by_broker.values() for page in some]
     else:
         pages = client.retry(lambda: _describe_pages(client.any(), wanted, partitions=False))
     topics: dict[str, MirroredTopic] = {}

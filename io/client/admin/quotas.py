@@ -13,7 +13,7 @@ def list_quotas(client: Client, having: Entity = ()) -> dict[Entity, dict[str, f
     """Return the quotas of every entity that has all components in `having`, such as a certain user."""
     parts = (wire.ComponentData(entity_type=kind, match_type=int(name is None), match=name) for kind, name in having)
     request = wire.DescribeClientQuotasRequest(components=tuple(parts))
-    response = client.retry(lambda: client.any().ask(request))
+    response = client.retry(lambda: client.ask_any(request))
     check(response.error_code, "quotas", response.error_message)
     return {
         entity_of(entry.entity): {quota.key: quota.value for quota in entry.values} for entry in response.entries or ()

@@ -63,7 +63,7 @@ def tokens(client: Client) -> list[Token]:
     """All tokens that the client may see."""
 
     def act() -> tuple[w.DescribedDelegationToken, ...]:
-        response = client.any().ask(w.DescribeDelegationTokenRequest(owners=None))
+        response = client.ask_any(w.DescribeDelegationTokenRequest(owners=None))
         check(response.error_code, "tokens")
         return response.tokens
 

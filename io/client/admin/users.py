@@ -20,7 +20,7 @@ def users(client: Client, names: Iterable[str] = ()) -> dict[str, dict[str, int]
     """Return the SCRAM iteration count for each mechanism of the named users, or of all users. Raises `ServerError` for
     an unknown user."""
     named = tuple(w.UserName(name=name) for name in dict.fromkeys(names))
-    response = client.retry(lambda: client.any().ask(w.DescribeUserScramCredentialsRequest(users=named or None)))
+    response = client.retry(lambda: client.ask_any(w.DescribeUserScramCredentialsRequest(users=named or None)))
     check(response.error_code, "users", response.error_message)
     for result in response.results:
         check(result.error_code, f"user {result.user}", result.error_message)

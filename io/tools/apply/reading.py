@@ -108,9 +108,10 @@ class ClusterState:
         """All settings of each live broker that shows them to this client. They are read at the first use."""
         names = [str(node) for node in sorted(self.metadata.nodes)]
         try:
-            described = read_configs(self.client, BROKER, names).succeeded
+            results = read_configs(self.client, BROKER, names)
         except ClientError:
             return {}
+        described = results.ignoring_errors(because="they only refine the plan, which the cluster validates")
         return {name: {entry.name: entry for entry in entries} for name, entries in described.items()}
 
     def broker_values(self, name: str) -> list[str]:

@@ -187,7 +187,8 @@ def read_logs[R: LogReader](
     round_bytes = min(max(RESPONSE_BYTES_MIN, 2 * sum(partition_bytes.values())), ROUND_BYTES_MAX)
     moved_at = monotonic()
     while positions:
-        leader_count = max(1, len(set(client.retry(lambda: client.leaders(positions)).succeeded.values())))
+        leaders = client.retry(lambda: client.leaders(positions)).ignoring_errors(because="the fetch reports them")
+        leader_count = max(1, len(set(leaders.values())))
         response_bytes = min(max(round_bytes // leader_count, RESPONSE_BYTES_MIN), RESPONSE_BYTES_MAX)
         fetcher.response_bytes = fetcher.partition_bytes = response_bytes
         before = dict(positions)

@@ -207,7 +207,8 @@ class CutFinder:
         if outage := before.outage or after.outage:
             return f"transactions are open, and a coordinator does not report how they stand: {outage}"
         if before.may_hide or after.may_hide:
-            listings = self._list(ListTransactionsRequest(producer_id_filters=tuple(sorted(suspects)))).succeeded
+            results = self._list(ListTransactionsRequest(producer_id_filters=tuple(sorted(suspects))))
+            listings = results.ignoring_errors(because="a suspect that is not listed is an obstacle")
             if suspects - {txn.producer_id for listing in listings.values() for txn in listing.transactions}:
                 return NOT_PERMITTED
         return ""
@@ -233,9 +234,10 @@ class CutFinder:
         """Describe a commit that does not end, or return ""."""
         commits, writers = self._commits(), self._plan.writers
         ids = [name for producer, name in commits.ids.items() if producer in writers]
-        earlier = describe_transactions(self._client, ids).succeeded
+        earlier = describe_transactions(self._client, ids).ignoring_errors(because="this only explains a failure")
         sleep(STUCK_S)
-        for name, txn in describe_transactions(self._client, earlier).succeeded.items():
+        later = describe_transactions(self._client, earlier).ignoring_errors(because="this only explains a failure")
+        for name, txn in later.items():
             if txn.state == PREPARE_COMMIT and txn.started_ms == earlier[name].started_ms:
                 waits = f", and waits for {named('partition', txn.partitions)}" if txn.partitions else ""
                 return f"the commit of transactional id {shown(name)} is stuck{waits}: see `odradek cluster health`"

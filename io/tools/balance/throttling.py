@@ -84,7 +84,7 @@ class Throttle:
         """Remember the rates that an operator has given these brokers, before `rates` replace them."""
         self._replaced |= {node: {} for node in brokers}
         live = (brokers - lists.brokers_of(lists.reassigned)) & self._client.nodes().keys()
-        for node, entries in self._client.read_configs(BROKER, map(str, sorted(live)), keys=RATES).succeeded.items():
+        for node, entries in self._client.read_configs(BROKER, map(str, sorted(live)), keys=RATES).checked().items():
             present = _own_values(entries)
             if present == rates and not (lists.has_standing_throttle and lists.is_current()):
                 continue  # They are from another run of this command.

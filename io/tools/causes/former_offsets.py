@@ -11,7 +11,7 @@ from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.notes import ClientNote, OffsetChange
 from odradek.io.client.admin.offsets import EARLIEST, LATEST, list_offsets
 from odradek.io.client.tasks import both
-from odradek.io.tools.causes.requests import briefly
+from odradek.io.tools.causes.requests import answered, briefly
 from odradek.io.tools.causes.wording import argument
 
 LOOKUP_S = 1.0
@@ -38,8 +38,8 @@ def log_bounds(client: Client, notes: Iterable[ClientNote], known: LogBounds = N
     if missing := {partition: None for partition, old in former if old > known.ends.get(partition, -1)}:
         with briefly(client, LOOKUP_S):
             starts, ends = both(
-                lambda: list_offsets(client, dict.fromkeys(missing, EARLIEST)).succeeded,
-                lambda: list_offsets(client, dict.fromkeys(missing, LATEST)).succeeded,
+                lambda: answered(list_offsets(client, dict.fromkeys(missing, EARLIEST))),
+                lambda: answered(list_offsets(client, dict.fromkeys(missing, LATEST))),
             )
             return LogBounds({**known.starts, **starts}, {**known.ends, **ends})
     return known

@@ -20,7 +20,7 @@ from odradek.io.client.admin.txns import (
 )
 from odradek.io.client.errors import check
 from odradek.io.tools.causes import sentences
-from odradek.io.tools.causes.requests import briefly, unless_failed
+from odradek.io.tools.causes.requests import answered, briefly, unless_failed
 
 STABLE_SINCE = 7
 """The first version of OffsetFetch that reports pending offsets (KIP-447)."""
@@ -68,7 +68,7 @@ def producers_of_open_transactions(client: Client, offsets: Mapping[TopicPartiti
     """The producer id of the open transaction that begins at each of these offsets. Raises `ClientError`."""
     return {
         partition: producer.producer_id
-        for partition, producers in producers_by_partition(client, offsets).succeeded.items()
+        for partition, producers in answered(producers_by_partition(client, offsets)).items()
         for producer in producers
         if producer.start_offset == offsets[partition]
     }
@@ -82,8 +82,8 @@ def open_transactions(
     by_broker = transactions_by_broker(
         client, states=[ONGOING], producer_ids=producer_ids, longer_than_ms=longer_than_ms
     )
-    names = sorted({listed.transactional_id for some in by_broker.succeeded.values() for listed in some})
-    described = describe_listed(client, names[:TRANSACTIONS_MAX]).succeeded.values()
+    names = sorted({listed.transactional_id for some in answered(by_broker).values() for listed in some})
+    described = answered(describe_listed(client, names[:TRANSACTIONS_MAX])).values()
     return {transaction.producer_id: transaction for transaction in described if transaction.state == ONGOING}
 
 

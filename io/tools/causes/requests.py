@@ -10,6 +10,7 @@ from contextlib import contextmanager
 from odradek.io.client import Client, missing
 from odradek.io.client.admin.notes import NodeNotes
 from odradek.io.client.errors import ClientError, Unreachable
+from odradek.io.client.results import Results
 from odradek.io.client.tasks import is_in_task
 
 PATIENCE_S = 0.2
@@ -43,6 +44,13 @@ def unless_failed[T](read: Callable[[], T]) -> T | None:
     except ClientError as error:
         _note(error)
         return None
+
+
+def answered[K, T](results: Results[K, T]) -> dict[K, T]:
+    """Return the values of the items that have succeeded. Their failures count as that of a whole request does."""
+    for error in results.errors.values():
+        _note(error)
+    return results.succeeded
 
 
 def _note(error: ClientError) -> None:

@@ -12,7 +12,7 @@ from odradek.io.client.admin.throttles import FOLLOWER_THROTTLED_REPLICAS, LEADE
 from odradek.io.client.tasks import both
 from odradek.io.tools.causes import sentences
 from odradek.io.tools.causes.note_sentences import is_ongoing
-from odradek.io.tools.causes.requests import unless_failed
+from odradek.io.tools.causes.requests import answered, unless_failed
 from odradek.io.tools.lag.observation import Observation
 
 LEADER_RATE, FOLLOWER_RATE = RATES
@@ -77,5 +77,5 @@ def _configured(client: Client, lagging: _Lagging) -> dict[tuple[TopicPartition,
 
 
 def _values(client: Client, kind: int, names: list[str], keys: tuple[str, ...]) -> dict[tuple[str, str], str]:
-    configs = read_configs(client, kind, names, keys=keys).succeeded
+    configs = answered(read_configs(client, kind, names, keys=keys))
     return {(name, entry.name): entry.value for name, entries in configs.items() for entry in entries if entry.value}

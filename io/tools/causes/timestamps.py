@@ -10,7 +10,7 @@ from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.offsets import offset_results
 from odradek.io.client.tasks import together
 from odradek.io.tools.causes import sentences
-from odradek.io.tools.causes.requests import briefly
+from odradek.io.tools.causes.requests import answered, briefly
 from odradek.io.tools.lag.observation import Observation
 
 MAX_TIMESTAMP = -3
@@ -50,7 +50,7 @@ def future_timestamps(client: Client, partitions: Iterable[TopicPartition], now_
 
 def _records_at(client: Client, partitions: Iterable[TopicPartition], timestamp: int) -> Found:
     by_leader: dict[int, dict[TopicPartition, int]] = {}
-    for partition, leader in client.leaders(partitions).succeeded.items():
+    for partition, leader in answered(client.leaders(partitions)).items():
         by_leader.setdefault(leader, {})[partition] = timestamp
 
     def look_up(leader: int) -> Found:
@@ -64,4 +64,4 @@ def _records_at(client: Client, partitions: Iterable[TopicPartition], timestamp:
             if not result.error_code and result.offset >= 0
         }
 
-    return dict(sorted(item for found in together(by_leader, look_up).succeeded.values() for item in found.items()))
+    return dict(sorted(item for found in answered(together(by_leader, look_up)).values() for item in found.items()))

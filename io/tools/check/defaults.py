@@ -70,7 +70,8 @@ def min_insync_replicas(evidence: Evidence) -> Findings:
 
 
 def unclean_election(evidence: Evidence) -> Findings:
-    all_settings = evidence.broker_settings | evidence.controller_settings.succeeded
+    controllers = evidence.controller_settings.ignoring_errors(because="`replication_factor` reports them")
+    all_settings = evidence.broker_settings | controllers
     if nodes := [node for node, settings in all_settings.items() if (settings.get(UNCLEAN) or "").lower() == "true"]:
         text = f"a new topic will have {UNCLEAN}=true, the default {on_nodes(nodes)}"
         yield Gap(UNCLEAN, text, UNCLEAN_RISK, [_set_default(f"{UNCLEAN}=false")])

@@ -38,7 +38,8 @@ def _sizes(client: Client, evidence: Evidence) -> Iterator[tuple[str, int, str, 
     yield "The cluster has", brokers, "brokers", BROKERS_MAX
     for broker, count in sorted(replicas_by_broker(evidence).items()):
         yield f"Broker {broker} holds", count, "replicas", REPLICAS_MAX
-    for broker, directories in sorted(read_log_dirs(client).succeeded.items()):
+    reports = read_log_dirs(client).ignoring_errors(because="nothing is claimed about the other brokers")
+    for broker, directories in sorted(reports.items()):
         stored_bytes = sum(log.size for directory in directories for log in directory.logs.values())
         yield f"Broker {broker} stores", stored_bytes, "bytes", BYTES_MAX
 

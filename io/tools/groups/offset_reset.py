@@ -46,7 +46,7 @@ class IdleGroup(NamedTuple):
             try:
                 write(self.name, offsets)
             except ServerError:
-                remaining = without_vanished(connected, offsets).succeeded
+                remaining = without_vanished(connected, offsets).checked()
                 if len(remaining) == len(offsets):
                     raise
                 offsets = remaining

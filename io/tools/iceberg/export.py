@@ -35,7 +35,7 @@ from odradek.io.tools.sql.export import FILE_BYTES
 from odradek.io.tools.sql.following import rounds
 from odradek.io.tools.sql.layouts import shape_of_type
 from odradek.io.tools.sql.pieces import Piece, pieces
-from odradek.io.tools.sql.scan import Spans, spans_of
+from odradek.io.tools.sql.scan import Spans, await_transactions, spans_of
 from odradek.io.tools.sql.table import SCHEMA, TopicTable, distinct
 from odradek.io.tools.values.decoders import Decoders
 from odradek.io.tools.values.shapes import Shape
@@ -109,6 +109,8 @@ class IcebergExport:
         at that interval, also through outages. Raises `Failed`, `ClientError` and `OSError`."""
         with interruptible(), closing(connect()) as database, TemporaryDirectory(prefix="odradek-export-") as scratch:
             export_round = partial(self._round, database, Path(scratch, "data.parquet"))
+            if interval_s is None:  # Otherwise a later round exports what is hidden now.
+                await_transactions(self._client, spans_of(self._client, self._topic)[1])
             yield from rounds(export_round, interval_s, self._strict, self._warn)
 
     def _topic_id(self) -> str:

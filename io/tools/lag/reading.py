@@ -242,7 +242,7 @@ def _reread_below_starts(
     suspects = {
         node: [
             name
-            for name, state in coordinated.states.succeeded.items()
+            for name, state in coordinated.states.ignoring_errors(because="the caller has them").items()
             if state.type != SHARE and any(offset < starts.get(at, 0) for at, offset in commits[name].items())
         ]
         for node, coordinated in by_broker.items()

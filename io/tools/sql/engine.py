@@ -30,7 +30,7 @@ from odradek.io.tools.sql.cells import cell, valid_json
 from odradek.io.tools.sql.database import QueryError, connect, interruptible
 from odradek.io.tools.sql.documents import RecordDecoder
 from odradek.io.tools.sql.narrowing import FUNCTIONS, Call, Wanted, Window, wanted
-from odradek.io.tools.sql.scan import Spans, chunks, narrowed, open_transaction_warning, spans_of
+from odradek.io.tools.sql.scan import Spans, await_transactions, chunks, narrowed, open_transaction_warning, spans_of
 from odradek.io.tools.sql.table import SCHEMA, Mask, Problems, TopicTable, changed_fields
 from odradek.io.tools.values.decoders import Decoders
 from odradek.io.tools.values.model import parse_json
@@ -485,11 +485,9 @@ class Session:
                     raise QueryError(f"SQL ignores case: one statement cannot read {name} and {known[0].table.topic}")
                 continue
             if alike[0] not in bounds:
-                bounds[alike[0]] = spans_of(self.client, alike[0], window if uses[name.lower()] == 1 else None)
+                bounds[alike[0]] = self._settled_spans(alike[0], window if uses[name.lower()] == 1 else None)
             whole, hidden = bounds[alike[0]]
-            if hidden := {
-                at: span for at, span in narrowed(self.client, hidden, window.without_time()).items() if span
-            }:
+            if hidden := self._wanted_part(hidden, window):
                 self.not_read(open_transaction_warning(hidden))
             part = narrowed(self.client, whole, window)
             decoder, decoders = self._chosen(call, alike[0])
@@ -506,6 +504,18 @@ class Session:
             )
             self.database.register(f"records:{view}", stream)
             self._create_view(view, stream)
+
+    def _settled_spans(self, topic: str, window: Window | None) -> tuple[Spans, Spans]:
+        """Like `spans_of`, but first wait for the transactions that hide committed records."""
+        readable, hidden = spans_of(self.client, topic, window)
+        if wanted_part := self._wanted_part(hidden, window or Window()):
+            await_transactions(self.client, hidden, wanted_part)
+            return spans_of(self.client, topic, window)
+        return readable, hidden
+
+    def _wanted_part(self, hidden: Spans, window: Window) -> Spans:
+        """ListOffsets finds no timestamp behind an open transaction, so only the other bounds narrow these spans."""
+        return {at: span for at, span in narrowed(self.client, hidden, window.without_time()).items() if span}
 
     def _chosen(self, call: Call, topic: str) -> tuple[RecordDecoder | None, Decoders]:
         """Return the key and value decoders for a topic: those that the SQL call of `latest` or `decoded` names, or

@@ -32,7 +32,7 @@ from odradek.io.tools.sql.following import rounds
 from odradek.io.tools.sql.layouts import METADATA_KEY, Layout, conflicts, file_pattern, has_declared_types, layouts
 from odradek.io.tools.sql.pieces import Piece, pieces
 from odradek.io.tools.sql.positions import FILE, POSITIONS, Position, Positions
-from odradek.io.tools.sql.scan import Spans, spans_of
+from odradek.io.tools.sql.scan import Spans, await_transactions, spans_of
 from odradek.io.tools.sql.table import Problems, TopicTable
 from odradek.io.tools.values.decoders import Decoders
 from odradek.io.tools.values.losses import NOT_EXACT
@@ -118,6 +118,8 @@ class Export:
                 for name in layout.event_types:
                     table.add_event_type(name)
             export_round = partial(self._round, database, table, Positions(self._client, database, self._home))
+            if interval_s is None:  # Otherwise a later round exports what is hidden now.
+                await_transactions(self._client, spans_of(self._client, self._topic)[1])
             yield from rounds(export_round, interval_s, self._strict, self._warn)
 
     def _round(

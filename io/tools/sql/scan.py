@@ -7,10 +7,12 @@ from collections import deque
 from collections.abc import Callable, Iterator
 
 from odradek.io.base.runtime import monotonic
-from odradek.io.client import Client, TopicPartition
+from odradek.io.client import Client, TopicPartition, missing
 from odradek.io.client.admin.offsets import EARLIEST, LATEST, offsets_at
+from odradek.io.client.committed import committed_batches
 from odradek.io.client.errors import TimedOut
-from odradek.io.client.fetcher import Fetcher
+from odradek.io.client.fetcher import TRANSACTION_WAIT_S, Fetcher
+from odradek.io.client.tasks import sleep, together
 from odradek.io.tools.sql.arrays import RecordArrays, read_batches
 from odradek.io.tools.sql.narrowing import Window
 from odradek.io.tools.values.losses import EXAMPLES_MAX, location
@@ -18,6 +20,7 @@ from odradek.io.tools.values.losses import EXAMPLES_MAX, location
 Spans = dict[TopicPartition, range]
 
 STALL_S = 60.0
+POLL_S = 0.1
 
 
 def spans_of(client: Client, topic: str, window: Window | None = None) -> tuple[Spans, Spans]:
@@ -32,6 +35,28 @@ def spans_of(client: Client, topic: str, window: Window | None = None) -> tuple[
     ends = offsets_at(client, dict.fromkeys(partitions, LATEST), committed=True)
     readable = {partition: range(starts[partition], ends[partition]) for partition in partitions}
     return readable, {at: range(ends[at], high_watermarks[at]) for at in partitions if ends[at] < high_watermarks[at]}
+
+
+def await_transactions(client: Client, hidden: Spans, wanted: Spans | None = None) -> None:
+    """Wait until no open transaction hides a committed record in the spans `hidden`, or in their `wanted` parts. If one
+    lasts, note those records as missing. A transaction that hides only undecided records is no obstacle."""
+    needed = hidden if wanted is None else wanted
+    give_up_at = monotonic() + min(TRANSACTION_WAIT_S, client.deadline.left_s / 2)
+
+    def hides_committed(partition: TopicPartition) -> bool:
+        part, batches = needed[partition], committed_batches(client, partition, hidden[partition])
+        return any(batch.start < part.stop and part.start < batch.stop for batch in batches)
+
+    while hiding := [at for at, hides in together(needed, hides_committed, at_once=16).checked().items() if hides]:
+        stable = {at: hidden[at].start for at in hiding}
+        while all(stable[at] == hidden[at].start for at in hiding):
+            if monotonic() >= give_up_at:
+                missing.note(f"some committed records of {hiding[0].topic}", "an open transaction hides them")
+                return
+            sleep(POLL_S)
+            stable = offsets_at(client, dict.fromkeys(hiding, LATEST), committed=True)
+        hidden = {at: range(stable[at], hidden[at].stop) for at in hiding if stable[at] < hidden[at].stop}
+        needed = {at: range(max(stable[at], needed[at].start), needed[at].stop) for at in hidden}
 
 
 def open_transaction_warning(hidden: Spans) -> str:

@@ -221,7 +221,8 @@ def _beyond_limits(client: Client, topic: str, old: Retention, new: Retention) -
 def _sizes(client: Client, partitions: list[TopicPartition]) -> dict[TopicPartition, int]:
     """Return the bytes of the largest replica of each partition, or nothing if one partition is not reported."""
     with suppress(ClientError):
-        stored = replica_sizes(read_log_dirs(client, partitions=partitions).succeeded)
+        reports = read_log_dirs(client, partitions=partitions)
+        stored = replica_sizes(reports.ignoring_errors(because="each partition needs only one replica"))
         if all(partition in stored for partition in partitions):
             return {partition: max(stored[partition].values()) for partition in partitions}
     return {}

@@ -95,7 +95,7 @@ def sample_topic(client: Client, topic: str, *, oldest: bool = False) -> TopicSa
 
 def _records(client: Client, topic: str, sample: TopicSample, oldest: bool) -> Iterator[tuple[int, Record]]:
     """Yield records with their partitions, and note in `sample` if these are not all."""
-    metadata = client.find_topics([topic]).succeeded.get(topic)
+    metadata = client.find_topic(topic)
     if metadata is None:
         return
     led = [TopicPartition(topic, partition.number) for partition in metadata.partitions if partition.leader >= 0]

@@ -82,11 +82,13 @@ def committed_among(client: Client, topic: str, messages: list[Message]) -> list
 def _outcomes(client: Client, producers: dict[TopicPartition, dict[int, int]]) -> Iterator[_Outcome]:
     """Yield the outcomes that can be read. `producers` has the producer of each offset that is part of a
     transaction."""
-    stable = list_offsets(client, dict.fromkeys(producers, LATEST), committed=True).succeeded
+    ends = list_offsets(client, dict.fromkeys(producers, LATEST), committed=True)
+    stable = ends.ignoring_errors(because="these outcomes are shown as unknown")
     earlier = {partition: sorted(at for at in producers[partition] if at < end) for partition, end in stable.items()}
     yield from _decided(client, {partition: offsets for partition, offsets in earlier.items() if offsets})
     if undecided := [partition for partition, end in stable.items() if max(producers[partition]) >= end]:
-        for partition, active in producers_by_partition(client, undecided).succeeded.items():
+        states = producers_by_partition(client, undecided)
+        for partition, active in states.ignoring_errors(because="these outcomes are shown as unknown").items():
             starts = {state.producer_id: state.start_offset for state in active if state.start_offset is not None}
             for offset, producer in producers[partition].items():
                 if offset >= stable[partition] and 0 <= starts.get(producer, -1) <= offset:

@@ -51,7 +51,7 @@ class Replayed:
         committed: list[tuple[str, TopicPartition, SentOffsets]] = []
         with client.deadline.within(GROUPS_WAIT_S):
             results = together(groups[:GROUPS_MAX], lambda group: read_commits(client, group))
-        for group, commits in results.succeeded.items():  # The page is useful without the marks of the other groups.
+        for group, commits in results.ignoring_errors(because="the page is useful without their marks").items():
             committed += [(group, at, SentOffsets(found.metadata)) for at, found in commits.items()]
         sendings = {}
         for partition, offset in positions:

@@ -31,14 +31,14 @@ def mark_import(target: Client, context: str) -> None:
     """Append the mark for a context, which is empty for the default one. There is no mark if the registry uses another
     topic, or if the mirror may not write to it. The promotion then needs the registry's address."""
     with suppress(ClientError):
-        if target.find_topics([REGISTRY_TOPIC]).succeeded:
+        if target.find_topic(REGISTRY_TOPIC):
             append_entries(target, [Entry(_mark_key(context), encoded({}))])
 
 
 def end_marked_imports(target: Client) -> bool:
     """End the mode IMPORT wherever the mirror has set it. Returns whether another context or subject still has that
     mode. Raises `ClientError`."""
-    if not target.find_topics([REGISTRY_TOPIC]).succeeded:
+    if not target.find_topic(REGISTRY_TOPIC):
         return False
     is_marked: dict[str, bool] = {}  # For each context or subject in the mode IMPORT.
     for record in read_entries(target):

@@ -109,7 +109,7 @@ def open_store(client: Client, registry: RegistryClient | None, is_named: bool) 
     try:
         return ApiStore(registry)
     except RegistryError:
-        if is_named or not client.find_topics([REGISTRY_TOPIC]).succeeded:
+        if is_named or not client.find_topic(REGISTRY_TOPIC):
             raise
     return TopicStore(client)
 

@@ -17,12 +17,14 @@ from starlette.responses import Response
 
 from odradek.core.records.read import Record
 from odradek.io.base.installer import install_command
+from odradek.io.client import missing
 from odradek.io.tools.formats.formulas import CsvRows
 from odradek.io.tools.topics.topic_order import is_internal
 from odradek.io.tools.values.model import json_text
 from odradek.io.web.console.contents import Lens
 from odradek.io.web.console.errors import Rejected
 from odradek.io.web.console.visit import FAILURES, Visit, explained
+from odradek.io.web.console.wording import sentence
 
 if TYPE_CHECKING:
     from odradek.io.tools.sql.engine import Answer
@@ -61,6 +63,8 @@ def download(visit: Visit) -> Response:
     if not _is_installed():
         raise Rejected(f"Queries need the extra “sql”: {install_command('sql')}", 501)
     result = _answer(visit, visit.required("sql").strip())
+    if missing.has_essential(parts := missing.noted()):  # A file has no place for a notice.
+        raise Rejected(sentence(parts[0]), 409)
     name = f"query-first-{len(result.rows)}-rows.csv" if result.truncated else "query.csv"
     data = ("\ufeff" + _csv(result)[0]).encode(errors="backslashreplace")  # Excel needs the mark to read UTF-8.
     return Response(data, media_type="text/csv", headers={"Content-Disposition": f'attachment; filename="{name}"'})

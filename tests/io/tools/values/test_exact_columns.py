@@ -116,11 +116,12 @@ def test_records_behind_an_open_transaction_are_counted(scene, odradek, transact
     scene.write(x(3))
     warning = f"2 offsets were not read, from an open transaction on ({scene.topic}:0@1)"
 
-    assert warning in scene.sql("from TOPIC").err
-    assert scene.sql("from TOPIC", "--strict").code == 1
+    queried = scene.sql("from TOPIC")
+    assert (queried.code, len(queried.lines), warning in queried.err) == (1, 1, True)
+    assert scene.sql("from TOPIC", "--strict").lines == []
     assert scene.rows("select x from TOPIC where _offset = 0", "--strict") == [(1,)]
-    odradek.ok("export", scene.topic, tmp_path / "lake")
-    assert warning in odradek.ok("export", scene.topic, tmp_path / "lake").err
+    exported = odradek("export", scene.topic, tmp_path / "lake")
+    assert (exported.code, len(exported.lines), warning in exported.err) == (1, 1, True)
     assert odradek("export", scene.topic, tmp_path / "lake", "--strict").code == 1
 
 
