@@ -46,7 +46,7 @@ LONG_FILES = (
         "tests/frameworks/",
         "tests/io/tools/health/",
     ),
-    *("tests/io/web/", "tests/io/round_trips/", "tests/io/"),
+    *("tests/io/web/", "tests/io/round_trips/", "tests/io/partial/", "tests/io/"),
     *("tests/sim/test_seeds.py", "tests/specs/test_cluster_modules.py", "tests/specs/test_modules.py"),
     *("tests/sim/test_canaries.py", "tests/sim/test_traces.py", "tests/exhaustive/"),
     *("tests/sim/", "tests/fuzz/", "tests/specs/"),

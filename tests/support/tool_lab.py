@@ -168,9 +168,14 @@ class ToolLab:
             producer.put(topic, partition, Record(0, self.now_ms, key, value, ()))
         producer.flush()
 
-    def run(self, line: str | Sequence[str | Path], user: str = ADMIN, stdin: bytes = b"") -> Outcome:
+    def run(
+        self, line: str | Sequence[str | Path], user: str = ADMIN, stdin: bytes = b"", timeout_s: int | None = None
+    ) -> Outcome:
         """Run a command of `odradek`, or a shim such as `kafka-topics`, with the lab's brokers unless it has `-b`."""
         words = shlex.split(line) if isinstance(line, str) else [str(word) for word in line]
+        is_shim = words[0].startswith("kafka-")
+        if timeout_s and not is_shim:
+            words += ["--timeout", str(timeout_s)]
         out, err = (io.TextIOWrapper(io.BytesIO(), "utf-8", write_through=True) for _ in range(2))
         began = self.runtime.monotonic()
         with (
@@ -185,9 +190,10 @@ class ToolLab:
             patch.setattr(sys, "stdin", input_file)
             if "-b" not in words:
                 properties = self.login(user) | {"bootstrap.servers": self.brokers}
+                if timeout_s and is_shim:
+                    properties["default.api.timeout.ms"] = str(timeout_s * 1000)
                 Path(home, "client").write_text("".join(f"{name}={value}\n" for name, value in properties.items()))
                 patch.setenv("ODRADEK_COMMAND_CONFIG", f"{home}/client")
-            is_shim = words[0].startswith("kafka-")
             code = shims.main([*words, "--bootstrap-server", self.brokers]) if is_shim else main(words)
         texts = (stream.buffer.getvalue().decode(errors="replace") for stream in (out, err))
         return Outcome(code, *texts, self.runtime.monotonic() - began)

@@ -1,152 +1,173 @@
-"""With a hung node, a fenced node or a missing permission, each command and page that only reads gives its complete
-result, or names what it lacks. `table.py` has the rows."""
+"""Every reading meets each kind of obstacle once. `machine.py` combines them, and `rule.py` has the rule."""
 
 import json
-from contextlib import ExitStack
+import re
+from contextlib import closing
 
 import pytest
 
-from odradek.io.web.console import visit, watch
+from odradek.io.client import TopicPartition
+from odradek.io.client.methods import AdminMethods
+from odradek.io.shims.tools import TOOLS
 from odradek.io.web.console.app import PAGES, STATIC, Needs
-from odradek.io.web.console.pages import transactions, trash
 from tests.io.cli.test_timeout import WITH_TIMEOUT
-from tests.io.partial.scene import ADMIN, DENIALS, Scene
-from tests.io.partial.table import NOT_SWEPT, ROWS, problem_of
-from tests.support.waiting import BOUND_S, wait_until
+from tests.io.partial.machine import search
+from tests.io.partial.rule import problem_of, read
+from tests.io.partial.table import NOT_READINGS, READINGS
+from tests.io.partial.truth import View
+from tests.io.partial.world import ALICE, CLUSTER, FENCING_S, SLOW_ROUND_TRIP_MS, Fault, World, furnished
+from tests.support.lab_console import LabConsole
 
-HEALTHY, HUNG, FENCED = "healthy", "hung", "fenced"
-FAULT_TIMEOUT_S = 4
-"""The timeout while a node is away. On a busy machine more commands run into it, which they must report too."""
-ATTEMPTS_MAX = 5
-LINES = [row.line for row in ROWS]
-WAIT_FOR_NO_LEADER = [line for line in LINES if line.startswith(("topic size", "kafka-log-dirs"))]
-"""Tests examine the whole output of these rows, so they must not run into a timeout."""
-
-
-def complete_outcomes(scene, url):
-    """Run each row until it lacks nothing: on a busy machine, a request for an optional part can time out."""
-    outcomes = {}
-
-    def is_complete(row):
-        outcome = outcomes.get(row.line)
-        return outcome and outcome.code in row.codes and "not shown" not in outcome.err and "missing" not in outcome.err
-
-    for _ in range(ATTEMPTS_MAX):
-        if lines := [row.line for row in ROWS if not is_complete(row)]:
-            outcomes |= scene.run(lines, ADMIN, url, BOUND_S)
-    return outcomes
+VICTIM = 2
+"""This node has the only replica of t0-1, and coordinates g0 and x0."""
+HELD_BACK = TopicPartition("t0", 1)
+"""The last record of this partition is in the open transaction x1."""
 
 
-@pytest.fixture(scope="module")
-def sweep(tmp_path_factory):
-    """The outcome of each row, by the condition or the user. `sweep["victim"]` is the id of the node that is away."""
-    with ExitStack() as stack:
-        patch = stack.enter_context(pytest.MonkeyPatch.context())
-        patch.setattr(watch, "REST", 0)
-        scene = Scene(tmp_path_factory.mktemp("sweep"), stack)
-        outcomes = {"victim": scene.victim_id}
-        with scene.console(ADMIN) as url:
-            outcomes[HEALTHY] = complete_outcomes(scene, url)
-        for user in DENIALS:
-            with scene.console(user) as url:
-                outcomes[user] = scene.run(LINES, user, url, BOUND_S)
-        with scene.console(ADMIN) as url:
-            patch.setattr(visit, "PAGE_S", FAULT_TIMEOUT_S)
-            for page in (transactions, trash):
-                patch.setattr(page, "LIST_WAIT_S", FAULT_TIMEOUT_S / 2)
-            scene.victim.pause()
-            try:
-                outcomes[HUNG] = scene.run(LINES, ADMIN, url, FAULT_TIMEOUT_S)
-            finally:
-                scene.victim.resume()
-        scene.victim.stop()
-        wait_until(scene.is_victim_fenced, "the fencing")
-        with scene.console(ADMIN) as url:
-            outcomes[FENCED] = scene.run(LINES, ADMIN, url, FAULT_TIMEOUT_S)
-            outcomes[FENCED] |= scene.run(WAIT_FOR_NO_LEADER, ADMIN, url, BOUND_S)
-    return outcomes
+@pytest.fixture
+def world(monkeypatch):
+    return furnished(monkeypatch)
 
 
-@pytest.mark.parametrize("row", ROWS, ids=lambda row: row.line)
-def test_a_healthy_cluster_gives_a_result_that_lacks_nothing(sweep, row):
-    outcome = sweep[HEALTHY][row.line]
-
-    assert outcome.code in row.codes, outcome
-    assert row.result_of(outcome) or "No transaction hangs" in outcome.err, outcome
-    assert not any(mark in outcome.out + outcome.err for mark in ("not shown", "covers only", '"incomplete"')), outcome
+def fence(world: World) -> None:
+    world.strike(VICTIM, Fault.KILLED)
+    world.lab.sleep(FENCING_S)
 
 
-@pytest.mark.parametrize("condition", [HUNG, FENCED, *DENIALS])
-@pytest.mark.parametrize("row", ROWS, ids=lambda row: row.line)
-def test_a_result_is_complete_or_names_what_it_lacks(sweep, row, condition):
-    outcome = sweep[condition][row.line]
-    hidden = DENIALS[condition][1] if condition in DENIALS else "\0"
+CONDITIONS = {
+    "no obstacle": lambda world: None,
+    "a slow line": lambda world: setattr(world.lab.line, "round_trip_ms", SLOW_ROUND_TRIP_MS),
+    "a transaction that hides a record": lambda world: world.produce(HELD_BACK, 1),
+    "a fenced node": fence,
+    "a node that only clients cannot reach": lambda world: world.strike(VICTIM, Fault.CUT_FROM_CLIENTS),
+    "a hidden topic": lambda world: world.deny("ALL", "TOPIC t1"),
+    "a hidden group": lambda world: world.deny("ALL", "GROUP g1"),
+    "a hidden transactional id": lambda world: world.deny("ALL", "TRANSACTIONAL_ID x1"),
+    "no permission on the cluster": lambda world: world.deny("ALL", CLUSTER),
+}
 
-    assert problem_of(row, sweep[HEALTHY][row.line], outcome, hidden) == "", outcome
+
+@pytest.mark.parametrize("condition", CONDITIONS)
+def test_each_result_is_right_or_says_that_it_is_not(world, condition):
+    CONDITIONS[condition](world)
+
+    problems = [problem_of(reading, View(world, ALICE, "t0", "g1", "x1")) for reading in READINGS]
+
+    assert not any(problems), "\n\n".join(filter(None, problems))
 
 
-@pytest.mark.parametrize("user", ["no_topic", "no_id"])
-def test_no_hidden_name_is_revealed(sweep, user):
-    revealing = [line for line, outcome in sweep[user].items() if DENIALS[user][1] in outcome.out + outcome.err]
+def test_the_machine_finds_no_wrong_result():
+    search(0, examples=6)
+
+
+def test_every_command_shim_page_and_method_has_a_row_or_a_reason():
+    pages = [f"/{path}" for path, (_, needs) in PAGES.items() if Needs.WRITES not in needs and path not in STATIC]
+    methods = [name for name in vars(AdminMethods) if not name.startswith("_")]
+    lines = [f"{reading.name.partition('?')[0]} " for reading in READINGS]
+
+    names = (*WITH_TIMEOUT, *TOOLS, *pages, *methods)
+    without_row = [name for name in names if not any(line.startswith(f"{name} ") for line in lines)]
+
+    assert sorted(without_row) == sorted(name for names in NOT_READINGS.values() for name in names)
+
+
+def test_no_hidden_name_is_revealed(world):
+    world.deny("ALL", "TOPIC t1")
+    world.deny("ALL", "TRANSACTIONAL_ID x2")
+    texts = {reading.name: read(reading, View(world, ALICE, "t0", "g1", "x1")).text for reading in READINGS}
+
+    revealing = {name for name, text in texts.items() if {"t1", "x2"} & set(re.split(r"[^\w]", text))}
 
     # As in Kafka, DESCRIBE on the cluster shows the names in all ACLs and data directories.
     with_acls = {"acl list", "kafka-acls --list", "/acls", "apply --export", "cluster check", "/check"}
-    assert "acl list" in revealing
-    assert set(revealing) <= {*with_acls, "kafka-log-dirs --describe"}
+    assert {"acl list"} <= revealing <= {*with_acls, "kafka-log-dirs --describe"}
 
 
-@pytest.mark.parametrize("condition", [HUNG, FENCED])
+def test_a_command_for_all_topics_says_that_some_are_hidden_only_if_they_are(world):
+    world.create_topic("t2", [[1]])
+    world.commit("g0", TopicPartition("t2", 0), 0)
+    reset = "group reset-offsets {} --all-topics --to earliest"
+
+    def warnings():
+        lines = ("apply --export", "broker list", reset.format("g0"), reset.format("g1"))
+        return ["covers only the topics" in world.lab.ok(line, ALICE).err for line in lines]
+
+    world.deny("ALL", "TRANSACTIONAL_ID x1")
+    assert warnings() == [False] * 4
+    world.deny("ALL", "TOPIC t2")
+    assert warnings() == [True, True, True, False]
+    world.lab.ok("topic list", ALICE)
+    world.lab.ok("txn list", ALICE)
+
+
+def test_sizes_with_a_fenced_node(world):
+    fence(world)
+
+    unknown = json.loads(world.lab.run("topic size t0 -o json").out)
+    replicated = world.lab.ok("topic size t1 --partitions")
+
+    assert (unknown["bytes"], unknown["total_bytes"]) == (None, None)
+    assert unknown["incomplete"] == [f"the sizes of partitions on broker {VICTIM}"]
+    assert ({line.split()[-1] for line in replicated.lines[1:]}, replicated.err[:8]) == ({"-"}, "Warning:")
+    assert f"broker {VICTIM} are not shown" in world.lab.ok("kafka-log-dirs --describe").err
+
+
+def test_losses_that_cannot_be_read_fail_the_command(world):
+    world.deny("ALL", CLUSTER)
+    assert world.lab.run("partition losses", ALICE).code == 1
+    fence(world)
+    assert world.lab.run("partition losses").code == 1
+
+
+def test_groups_and_lags_are_complete_when_other_nodes_have_taken_over(monkeypatch):
+    world = furnished(monkeypatch, coordinator_replicas=3)
+    world.delete_topic("t0")
+    fence(world)
+
+    with world.lab.client(ALICE) as client:
+        assert sum(map(len, client.groups_by_broker().checked().values())) == len(world.offsets) + 1
+        assert client.group_lags(["g0"]).checked()["g0"].total == 1
+
+
+@pytest.mark.parametrize("command", ["sql 'select count(*) from t0'", "export t0 {path}"])
+def test_a_reader_waits_for_a_short_transaction_that_hides_a_record(world, tmp_path, command):
+    world.produce(HELD_BACK, 1)
+    world.lab.start(lambda: (world.lab.sleep(1), world.end_transaction("x1", commits=True)))
+
+    outcome = world.lab.ok(command.format(path=tmp_path))
+
+    counts = [int(count) for count in re.findall(r"(\d+)(?: records)?$", outcome.out, re.MULTILINE)]
+    assert sum(counts) == sum(len(log.committed) for log in world.logs_of("t0").values())
+
+
+def test_a_query_that_excludes_the_hidden_records_is_complete(world):
+    world.produce(HELD_BACK, 1)
+
+    for condition in ("_partition = 0", f"_offset <= {world.logs[HELD_BACK].stable_end}"):
+        world.lab.ok(f"sql 'select count(*) from t0 where {condition}'")
+
+
 @pytest.mark.parametrize(
-    "line", ["topic size solo", "trash list", "partition losses", "broker describe", "group list", "txn list"]
+    ("page", "row"), [("/connections", "node-"), ("/transactions", "Ongoing"), ("/users", "carol")]
 )
-def test_a_missing_part_of_the_main_result_fails_the_command(sweep, line, condition):
-    assert sweep[condition][line].code == 1
+@pytest.mark.parametrize("is_connected", [True, False])
+def test_a_page_shows_what_two_nodes_know_just_after_the_third_has_frozen(world, page, row, is_connected):
+    with closing(LabConsole(world.lab.client)) as console:
+        console.refresh()
+        if is_connected:
+            console.open(page)
+        world.strike(1, Fault.HUNG)  # The console tries this node first.
+
+        shown = console.open(page)
+
+    assert (shown.status, row in shown.text) == (200, True), shown
 
 
-def test_an_unknown_size_is_null_and_json_names_the_broker(sweep):
-    row = json.loads(sweep[FENCED]["topic size solo -o json"].out)
+def test_a_page_does_not_use_a_connection_that_a_restart_has_closed(world):
+    with closing(LabConsole(world.lab.client)) as console:
+        console.refresh()
+        console.open("/trash")
+        world.strike(VICTIM, Fault.KILLED)
+        world.heal()
 
-    assert (row["bytes"], row["total_bytes"]) == (None, None)
-    assert row["incomplete"] == [f"the sizes of partitions on broker {sweep['victim']}"]
-
-
-def test_a_size_that_another_replica_reports_only_causes_a_warning(sweep):
-    line = "topic size safe --partitions"
-    healthy, fenced = ([row.split() for row in sweep[when][line].out.splitlines()[1:]] for when in (HEALTHY, FENCED))
-
-    assert fenced == [[*row[:3], "-"] for row in healthy]
-    assert (sweep[FENCED][line].code, sweep[FENCED][line].err[:8]) == (0, "Warning:")
-
-
-def test_a_shim_keeps_its_exit_code_and_warns(sweep):
-    outcome = sweep[FENCED]["kafka-log-dirs --describe"]
-
-    assert (outcome.code, f"broker {sweep['victim']} are not shown" in outcome.err) == (0, True)
-
-
-@pytest.mark.parametrize(("user", "line"), [("no_topic", "topic list"), ("no_id", "txn list")])
-def test_a_list_that_permissions_filter_is_complete_for_its_user(sweep, user, line):
-    assert sweep[user][line].code == 0
-
-
-@pytest.mark.parametrize("line", ["apply --export", "group reset-offsets g0 --all-topics --to earliest", "broker list"])
-def test_a_command_for_all_topics_says_that_some_are_hidden_only_if_they_are(sweep, line):
-    assert "covers only the topics" in sweep["no_topic"][line].err
-    assert "covers only the topics" not in sweep["no_id"][line].err
-
-
-def test_a_reset_of_a_group_without_hidden_topics_does_not_warn(sweep):
-    assert "covers only" not in sweep["no_topic"]["group reset-offsets g1 --all-topics --to earliest"].err
-
-
-def test_every_command_and_page_has_a_row_or_changes_something():
-    pages = [f"/{path}" for path, (_, needs) in PAGES.items() if Needs.WRITES not in needs and path not in STATIC]
-    lines = [f"{line.partition('?')[0]} " for line in LINES]
-
-    without_row = [name for name in (*WITH_TIMEOUT, *pages) if not any(line.startswith(f"{name} ") for line in lines)]
-
-    assert sorted(without_row) == sorted(name for names in NOT_SWEPT.values() for name in names)
-
-
-def test_losses_that_the_user_may_not_read_fail_the_command(sweep):
-    assert sweep["no_cluster"]["partition losses"].code == 1
+        assert console.open("/trash").notices == ""
