@@ -2,11 +2,8 @@
 
 import json
 import shlex
-import threading
-from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack
+from contextlib import ExitStack, closing
 from enum import Enum
-from functools import partial
 from itertools import count
 from pathlib import Path
 
@@ -14,23 +11,16 @@ from odradek.core.wire.mirrors import MirrorChange
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.mirrors import alter_mirrors
 from odradek.io.client.link import Link
-from odradek.io.client.producer import Producer
-from odradek.io.main import main
-from odradek.io.shims import tools as shims
 from odradek.io.tools.lag.monitor import Monitor
-from odradek.io.web.console.app import console
-from odradek.io.web.console.options import Options
-from odradek.io.web.console.watch import Watch
-from odradek.io.web.site import Site, bound
-from tests.io.round_trips.counting import UNCOUNTED_THREADS
-from tests.io.web.console.console_scene import ask, record
-from tests.support.patches import patch_for_own_threads
-from tests.support.waiting import wait_until
+from tests.support.lab_console import LabConsole
+from tests.support.tool_lab import ToolLab
 
 KEPT, CHURNED = "t-kept", "t-churned"
 STAYING, LEAVING, LEAVING_QUEUE = "g-staying", "g-leaving", "g-queue"
 """The first group has offsets in both topics. The others have offsets only in `KEPT`; the last is a share group."""
-PAGE_THREAD = "AnyIO worker thread"
+OWN_ID = "scene"
+PROPAGATION_S = 0.05
+"""After this time all brokers know of a change."""
 
 
 class Change(Enum):
@@ -48,24 +38,17 @@ class Change(Enum):
 
 
 class Scene:
-    """The cluster at `brokers` has two brokers, and `target` has copies of its topics. The methods without arguments
-    are steps or rows of the table."""
+    """The lab has two brokers, and a second cluster has copies of their topics. The methods without arguments are steps
+    or rows of the table. A row returns an exit code or an HTTP status, and its output."""
 
-    def __init__(self, brokers: str, target: str, home: Path, stack: ExitStack) -> None:
-        self._brokers = brokers
-        self._target_brokers = target
+    def __init__(self, lab: ToolLab, home: Path, stack: ExitStack) -> None:
+        self._lab = lab
+        self._target_brokers = lab.add_cluster()
         self._home = home
         self._numbers = count()
-        self._client = stack.enter_context(Client(brokers))
-        self._target = stack.enter_context(Client(target))
-        self._each_broker = [
-            stack.enter_context(self._client.twin(3600, 60, at)) for at in self._client.nodes().values()
-        ]
-        self._other_thread = stack.enter_context(ThreadPoolExecutor(1))
-        self._other_thread.submit(int).result()  # It starts before any patch, so its requests are not counted.
-        self._earlier_threads = set(threading.enumerate())
-        self._stack = stack
-        self._url = ""
+        self._client = lab.client(client_id=OWN_ID)
+        self._target = Client(self._target_brokers, client_id=OWN_ID)
+        self._console = stack.enter_context(closing(LabConsole(lab.client)))
         self._is_intact = False
         """Whether `CHURNED` is as `reset` makes it."""
         self._create(KEPT, 1)
@@ -73,17 +56,15 @@ class Scene:
 
     # -- running
 
-    def run(self, line: str) -> int:
-        """Run a command of `odradek`, a shim, or with `/PATH` a page. Returns the exit code, or the HTTP status."""
+    def run(self, line: str) -> tuple[int, str]:
+        """Run a command of `odradek`, a shim, or with `/PATH` a page."""
         if line.startswith("/"):
-            page = ask(self._url + line, {} if "to=" in line else None)
-            print(page.text)
-            return page.status
+            page = self._console.open(line, {} if "to=" in line else None)
+            return page.status, page.text + page.notices
         line = line.replace("NEW", f"HOME/{next(self._numbers)}").replace("HOME", str(self._home))
-        words = shlex.split(line.replace("SOURCE", self._brokers))
-        if line.startswith("kafka-"):
-            return shims.main([*words, "--bootstrap-server", self._brokers])
-        return main([*words, "--timeout", "60", "-b", self._target_brokers if words[0] == "mirror" else self._brokers])
+        words = shlex.split(line.replace("SOURCE", self._lab.brokers))
+        outcome = self._lab.run([*words, "-b", self._target_brokers] if words[0] == "mirror" else words)
+        return outcome.code, outcome.out + outcome.err
 
     def interrupt(self, monkeypatch, change: Change, number: int) -> list[str]:
         """Make the change just before the request with this number among those that name its victim; for 0, make none.
@@ -91,20 +72,18 @@ class Scene:
         marks = [change.victim]
         if change.victim == CHURNED:
             marks += [repr(topic.id) for side in (self._client, self._target) for topic in self._churned_at(side)]
-        requests, send, lock = [], Link._send, threading.Lock()
+        requests, send = [], Link._send
 
         def interrupted_send(link, body, *arguments, **options):
-            if threading.current_thread().name not in UNCOUNTED_THREADS and any(mark in repr(body) for mark in marks):
-                with lock:
+            if link._client_id != OWN_ID and any(mark in repr(body) for mark in marks):
+                with self._lab.runtime.lock:  # The mirror sends from several threads.
                     requests.append(type(body).__name__)
                     if len(requests) == number:
-                        self._other_thread.submit(self.make, change).result()
+                        other = self._lab.start(lambda: self.make(change))
+                        self._lab.wait_until(lambda: other.has_ended)
             return send(link, body, *arguments, **options)
 
-        # The console makes a page in a thread that has served its earlier pages, and so is older than this patch.
-        new_threads = set(threading.enumerate()) - self._earlier_threads
-        page_threads = [thread for thread in new_threads if thread.name == PAGE_THREAD]
-        patch_for_own_threads(monkeypatch, Link, "_send", interrupted_send, also=page_threads)
+        monkeypatch.setattr(Link, "_send", interrupted_send)
         return requests
 
     def make(self, change: Change) -> None:
@@ -122,25 +101,15 @@ class Scene:
     def _churned_at(self, client: Client) -> list:
         return list(client.find_topics([CHURNED]).succeeded.values())
 
-    def _await_brokers(self, name: str, partition_count: int) -> None:
-        def count_leaders(broker: Client) -> int:
-            return sum(state.leader >= 0 for state in broker.metadata([name]).topics[name].partitions)
-
-        wait_until(
-            lambda: all(count_leaders(broker) == partition_count for broker in self._each_broker),
-            f"all brokers to learn of {name}",
-            0.002,
-        )
-
     def _create(self, name: str, partition_count: int) -> None:
         """All partitions are on one broker, so that a rebalance has work."""
         self._client.create_topics([name], assignment=[[1]] * partition_count, configs={}).checked()
-        self._await_brokers(name, partition_count)
+        self._lab.sleep(PROPAGATION_S)
 
     def _delete_churned(self) -> None:
         self._is_intact = False
         self._client.delete_topics([CHURNED])
-        self._await_brokers(CHURNED, 0)
+        self._lab.sleep(PROPAGATION_S)
 
     # -- steps
 
@@ -156,9 +125,8 @@ class Scene:
         self._client.commit(LEAVING, {TopicPartition(KEPT, 0): 0})
 
     def write_record(self) -> None:
-        producer = Producer(self._client, told=lambda delivery: None)
-        producer.put(CHURNED, 3, record(b"order"))
-        producer.flush()
+        self._lab.admin.forget()
+        self._lab.produce(CHURNED, 3, b"order")
 
     def create_queue(self) -> None:
         self._client.set_share_offsets(LEAVING_QUEUE, {TopicPartition(KEPT, 0): 0})
@@ -181,23 +149,18 @@ class Scene:
         ]
         alter_mirrors(self._target, changes).checked()
 
-    def start_console(self) -> None:
-        if not self._url:
-            options = Options(writable=True, interval_s=3600)
-            server = console(partial(Client, self._brokers), Site(bound("127.0.0.1:0")), options)
-            self._url = self._stack.enter_context(server).url
-            assert CHURNED in ask(f"{self._url}/group?group={STAYING}").text
+    def refresh_console(self) -> None:
+        assert CHURNED in self._console.refresh().topics
 
     # -- rows
 
-    def read_as_console(self) -> int:
-        with Client(self._brokers) as client:
-            snapshot = Watch(client, 3600)._taken(regular=True)
-        print(*snapshot.topics, *snapshot.problems, snapshot.failure)
-        return len(snapshot.problems) + len(snapshot.failure)
+    def read_as_console(self) -> tuple[int, str]:
+        with closing(LabConsole(self._lab.client)) as console:
+            snapshot = console.refresh()
+        problems = [*snapshot.problems, *filter(None, [snapshot.failure])]
+        return len(problems), " ".join([*snapshot.topics, *problems])
 
-    def read_as_lag_monitor(self) -> int:
-        with Client(self._brokers) as client:
+    def read_as_lag_monitor(self) -> tuple[int, str]:
+        with self._lab.client() as client:
             reading = Monitor().poll(client).reading
-        print(*reading.cluster.topics, *reading.problems)
-        return len(reading.problems)
+        return len(reading.problems), " ".join([*reading.cluster.topics, *reading.problems])

@@ -12,7 +12,7 @@ OF_GROUP = (Change.GROUP_DELETED,)
 class Row(NamedTuple):
     """`act` is a line for `Scene.run`, or a method of `Scene` that stands for the command `covers`."""
 
-    act: str | Callable[[Scene], int]
+    act: str | Callable[[Scene], tuple[int, str]]
     changes: tuple[Change, ...] = OF_TOPIC
     shows: str = KEPT
     """A text of the output which shows that the rest of the work was done."""
@@ -72,8 +72,8 @@ ROWS = [
     # A reading is replaced by the next one within seconds. Most pages show the console's last reading.
     Row(Scene.read_as_lag_monitor, (*OF_TOPIC, *OF_GROUP), unreported=("*",), covers="lag"),
     Row(Scene.read_as_console, (*OF_TOPIC, *OF_GROUP), unreported=("*",), covers="console"),
-    Row("/check", prepare=Scene.start_console),
-    Row(f"/reset-offsets?group={STAYING}&to=start", prepare=Scene.start_console, unreported=FIRST_LOOK),
+    Row("/check", prepare=Scene.refresh_console),
+    Row(f"/reset-offsets?group={STAYING}&to=start", prepare=Scene.refresh_console, unreported=FIRST_LOOK),
 ]
 
 WITHOUT_ROW = {

@@ -10,35 +10,31 @@ from math import ceil
 
 import pytest
 
-from odradek.io.testing import Broker, Cluster
-from odradek.io.tools.health import watch as health_watch
-from odradek.io.web.console import watch as console_watch
 from tests.io.churn.scene import Change, Scene
 from tests.io.churn.table import ROWS, WITHOUT_ROW, Row
 from tests.io.cli.test_timeout import WITH_TIMEOUT
 from tests.io.round_trips import table as round_trips
+from tests.support.tool_lab import ToolLab
 
 RUNS_MAX = 5
 """The most disturbed runs of a row with one change. They are spread over its requests."""
 
 SETTINGS = round_trips.SETTINGS | {
     "offsets.topic.num.partitions": "1",
+    "offsets.topic.replication.factor": "2",
     "share.coordinator.state.topic.num.partitions": "1",
+    "share.coordinator.state.topic.replication.factor": "2",
 }
 
 
 @pytest.fixture(scope="module")
 def scene(tmp_path_factory):
     with ExitStack() as stack, pytest.MonkeyPatch.context() as monkeypatch:
-        monkeypatch.setattr(console_watch, "CHEAP_S", 0)  # Visitors cause no readings.
-        monkeypatch.setattr(health_watch, "KEEP_S_MIN", 3600)
-        cluster = stack.enter_context(Cluster(2, config=SETTINGS, durability="interval"))
-        target = stack.enter_context(Broker(config={"min.insync.replicas": "1"}, durability="interval"))
-        yield Scene(cluster.bootstrap_servers, target.bootstrap_servers, tmp_path_factory.mktemp("churn"), stack)
+        yield Scene(ToolLab(monkeypatch, 2, settings=SETTINGS), tmp_path_factory.mktemp("churn"), stack)
 
 
 @pytest.fixture
-def run(scene, capfd):
+def run(scene):
     """`run(row, change, number)` returns the exit code, the output, and the requests that have named the victim."""
 
     def run_row(row: Row, change: Change, number: int) -> tuple[int, str, list[str]]:
@@ -47,8 +43,8 @@ def run(scene, capfd):
             row.prepare(scene)
         with pytest.MonkeyPatch.context() as monkeypatch:
             requests = scene.interrupt(monkeypatch, change, number)
-            code = scene.run(row.act) if isinstance(row.act, str) else row.act(scene)
-        return code, "".join(capfd.readouterr()), requests
+            code, output = scene.run(row.act) if isinstance(row.act, str) else row.act(scene)
+        return code, output, requests
 
     return run_row
 

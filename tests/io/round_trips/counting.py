@@ -6,16 +6,12 @@ The count is the sum over all threads, as if they ran one after another. The fir
 versions, is not counted: each broker needs one, and it is chance which brokers a command meets.
 """
 
-import threading
 from contextvars import ContextVar, copy_context
 
 from odradek.io.client import tasks
 from odradek.io.client.link import Link
 from odradek.io.client.retries import Backoff
 from tests.support.patches import patch_for_own_threads
-
-UNCOUNTED_THREADS = ("console watch", "health watch")
-"""They read the cluster at their own pace, and no page waits for them."""
 
 
 class Immediate:
@@ -77,8 +73,7 @@ class RoundTrips:
     def _thread(self) -> _Thread:
         if (thread := self._own.get(None)) is None:
             self._own.set(thread := _Thread())
-            if threading.current_thread().name not in UNCOUNTED_THREADS:
-                self._threads.append(thread)
+            self._threads.append(thread)
         return thread
 
     def of(self, act) -> int:

@@ -2,31 +2,29 @@
 
 import json
 import shlex
-from contextlib import ExitStack
+from collections.abc import Callable
+from contextlib import ExitStack, closing, suppress
 from functools import partial
 from pathlib import Path
 
 from odradek.core.features.mirroring.client.comparison import DifferenceKind, Verification
-from odradek.core.features.mirroring.client.state import NameFilter
+from odradek.core.features.mirroring.client.machine import Mirror
+from odradek.core.features.mirroring.client.state import MirrorPlan, NameFilter
 from odradek.core.wire.producers import InitProducerIdRequest
 from odradek.core.wire.transactions import AddPartitionsToTxnRequest, AddPartitionsToTxnTopic
+from odradek.io.base.runtime import monotonic, time
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.offsets import LATEST
 from odradek.io.client.errors import check
 from odradek.io.client.producer import Producer
-from odradek.io.client.tasks import together
+from odradek.io.client.tasks import sleep, together
 from odradek.io.main import main
 from odradek.io.shims import tools as shims
-from odradek.io.testing import Broker
 from odradek.io.tools.lag.monitor import Monitor
 from odradek.io.tools.mirror.driver import drive
-from odradek.io.web.console.app import console
-from odradek.io.web.console.options import Options
-from odradek.io.web.console.watch import Watch
-from odradek.io.web.site import Site, bound
-from tests.io.web.console.console_scene import ask, record
-from tests.support.mirroring import MirrorProcess, mirror_command
-from tests.support.waiting import wait_until
+from tests.io.web.console.console_scene import record
+from tests.support.lab_console import LabConsole
+from tests.support.waiting import BOUND_S
 
 PREFIXES = {"TOPICS": "t", "GROUPS": "g", "SHARES": "s", "USERS": "u", "TRANSACTIONS": "x", "NEW": "n"}
 """In a command line, each of these words stands for all names with its prefix. `--group=GROUPS` repeats the option."""
@@ -35,22 +33,32 @@ OTHER_ITEMS_MAX = 100
 """Items other than `TOPICS` and `GROUPS` are limited to this number, which keeps the test quick."""
 
 
-class Scene:
-    """The state in which the rows of the table run, one after another. It has `size` topics and groups. The
-    methods without arguments are steps of the table."""
+def wait_until(look: Callable[[], object], what: str) -> None:
+    """Poll on the clock of the client, which is simulated unless the cluster is Apache Kafka."""
+    by = monotonic() + BOUND_S
+    while not look():
+        assert monotonic() < by, f"waited in vain for {what}"
+        sleep(0.2)
 
-    def __init__(self, brokers: str, size: int, home: Path, stack: ExitStack) -> None:
+
+class _CaughtUp(Exception):
+    """Ends the mirror."""
+
+
+class Scene:
+    """The state in which the rows of the table run, one after another. It has `size` topics and groups, and
+    `target` is an empty cluster for the mirror. The methods without arguments are steps of the table."""
+
+    def __init__(self, brokers: str, target: str, size: int, home: Path, stack: ExitStack) -> None:
         self.brokers = brokers
         self.names = {word: [f"{prefix}{number}" for number in range(size)] for word, prefix in PREFIXES.items()}
         for word in PREFIXES.keys() - {"TOPICS", "GROUPS"}:
             del self.names[word][OTHER_ITEMS_MAX:]
         self._home = home
-        self._stack = stack
         self._client = stack.enter_context(Client(brokers))
         self._partitions = [TopicPartition(name, 0) for name in self.names["TOPICS"]]
-        self._target = ""
-        self._console = stack.enter_context(ExitStack())
-        self._url = ""
+        self._target = target
+        self._console = stack.enter_context(closing(LabConsole(partial(Client, brokers))))
         self._write_files()
 
     # -- running
@@ -58,7 +66,7 @@ class Scene:
     def run(self, line: str) -> int:
         """Run a command of `odradek`, a shim, or with `/PATH` a page. Returns the exit code, or the HTTP status."""
         if line.startswith("/"):
-            return ask(self._url + line).status
+            return self._console.open(line).status
         words = [word for template in shlex.split(line) for word in self._expanded(template)]
         if line.startswith("kafka-"):
             return shims.main([*words, "--bootstrap-server", self.brokers])
@@ -116,7 +124,7 @@ class Scene:
         self.await_metadata()
         self._client.list_offsets(dict.fromkeys(self._partitions, LATEST)).checked()
         producer = Producer(self._client, told=lambda delivery: None)
-        order = record(b"order")
+        order = record(b"order", ms=int(time() * 1000))
         for partition in self._partitions * 2:
             producer.put(*partition, order)
         producer.flush()
@@ -155,11 +163,15 @@ class Scene:
         (self._home / "plan.json").write_text(json.dumps({"version": 1, "partitions": rows}))
 
     def copy_to_target(self) -> None:
-        self._target = self._stack.enter_context(Broker(durability="interval")).bootstrap_servers
-        with MirrorProcess(self._home, "--from", self.brokers, "-b", self._target):
-            wait_until(lambda: self._count_copied_groups() == len(self.names["GROUPS"]), "the copy of the groups")
-            mirror_command("status", "--wait", 120, "-b", self._target)
-            wait_until(self._is_all_copied, "the copy of all topics")
+        mirror = Mirror(MirrorPlan(b"1" * 16, interval_ms=1000))
+
+        def stop_when_copied() -> None:
+            if self._count_copied_groups() == len(self.names["GROUPS"]) and self._is_all_copied():
+                raise _CaughtUp
+
+        with Client(self.brokers) as source, Client(self._target) as target, suppress(_CaughtUp):
+            drive(mirror, source, target, stop_when_copied)
+        assert not mirror.failure
 
     def _count_copied_groups(self) -> int:
         with Client(self._target) as target:
@@ -175,19 +187,8 @@ class Scene:
         pending = {DifferenceKind.STALE, DifferenceKind.BEHIND} & {found.kind for found in verification.differences}
         return not verification.failure and not pending
 
-    def start_console(self) -> None:
-        options = Options(writable=True, interval_s=3600)
-        connect = partial(Client, self.brokers)
-        self._url = self._console.enter_context(console(connect, Site(bound("127.0.0.1:0")), options)).url
-        wait_until(lambda: "t0" in ask(f"{self._url}/topics").text, "the topics in the console")
-        ask(self._url)
-
-    def stop_console(self) -> None:
-        self._console.close()
-
     def read_as_console(self) -> None:
-        with Client(self.brokers) as client:
-            snapshot = Watch(client, 3600)._taken(regular=True)
+        snapshot = self._console.refresh()
         assert not snapshot.failure and snapshot.groups.keys() >= set(self.names["GROUPS"])
 
     def read_as_lag_monitor(self) -> None:

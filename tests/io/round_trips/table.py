@@ -14,11 +14,10 @@ from typing import NamedTuple
 
 import pytest
 
-from odradek.io.testing import Cluster
-from odradek.io.tools.health import watch as health_watch
-from odradek.io.web.console import watch as console_watch
 from tests.io.round_trips.counting import RoundTrips
 from tests.io.round_trips.scene import Scene
+from tests.support.lab_checks import measuring
+from tests.support.tool_lab import ToolLab
 
 FEW, MANY = 5, 500
 
@@ -29,8 +28,6 @@ SETTINGS = {
     "offsets.topic.num.partitions": "6",
     "transaction.state.log.num.partitions": "3",
     "share.coordinator.state.topic.num.partitions": "3",
-    "broker.session.timeout.ms": "60000",
-    "controller.quorum.fetch.timeout.ms": "60000",
 }
 
 
@@ -51,7 +48,7 @@ TRASH = Bound(6, "a response lists a limited number of entries")
 SLACK = 3
 """The round trips that any row may add, because a connection has at most 64 KiB of requests in flight."""
 PER_RETRY = 4
-"""The round trips that a row may add for each retry. How many it needs depends on how busy the machine is."""
+"""The round trips that a row may add for each retry. With Apache Kafka, their number varies."""
 
 
 class Row(NamedTuple):
@@ -116,7 +113,7 @@ STEPS: list[Row | Callable[[Scene], None]] = [
     *rows("txn list", "txn describe TRANSACTIONS", "txn describe-producers", "txn find-hanging"),
     Row("kafka-transactions find-hanging --broker-id 1"),
     # The console. Most pages show its last reading, which has its own row above.
-    Scene.start_console,
+    Scene.read_as_console,
     *rows("broker connections", needs_odradek=True),
     *rows("/connections"),
     *rows("/", "/cluster", "/check", "/broker?id=1", "/topics", "/create-topic", "/groups", "/transactions"),
@@ -125,7 +122,6 @@ STEPS: list[Row | Callable[[Scene], None]] = [
     *rows("/messages?topic=t0", "/message?topic=t0&partition=0&offset=1", "/query?sql=from+t0", "/mirrors"),
     *rows("/users", "/create-user", "/delete-user?name=u0", "/acls", "/create-acl", "/quotas", "/trash"),
     *rows("/metrics", "/health/metrics", "/v3/kafka/local/consumer"),
-    Scene.stop_console,
     # Removals.
     Row("txn abort TRANSACTIONS"),
     Row("user delete USERS", MERGING),
@@ -192,14 +188,12 @@ class Outcome(NamedTuple):
     seconds: float
 
 
-def measure(brokers: str, size: int, home: Path, is_odradek: bool = True) -> dict[str, Outcome]:
+def measure(brokers: str, target: str, size: int, home: Path, is_odradek: bool = True) -> dict[str, Outcome]:
     """Run the table against an empty cluster, and return the outcome of each row by its name."""
     outcomes = {}
     with pytest.MonkeyPatch.context() as monkeypatch, ExitStack() as stack:
-        monkeypatch.setattr(console_watch, "CHEAP_S", 0)  # Visitors cause no readings, as in a large cluster.
-        monkeypatch.setattr(health_watch, "KEEP_S_MIN", 3600)
         monkeypatch.setattr(sys, "stdin", stack.enter_context(open(os.devnull)))
-        scene, counter = Scene(brokers, size, home, stack), RoundTrips(monkeypatch)
+        scene, counter = Scene(brokers, target, size, home, stack), RoundTrips(monkeypatch)
         for step in STEPS:
             if not isinstance(step, Row):
                 step(scene)
@@ -234,8 +228,9 @@ def problem_of(row: Row, few: Outcome, many: Outcome) -> str:
 
 
 def measure_odradek(size: int, home: Path) -> dict[str, Outcome]:
-    with Cluster(config=SETTINGS, durability="interval") as cluster:
-        return measure(cluster.bootstrap_servers, size, home)
+    with pytest.MonkeyPatch.context() as monkeypatch, measuring():
+        lab = ToolLab(monkeypatch, settings=SETTINGS)
+        return measure(lab.brokers, lab.add_cluster(), size, home)
 
 
 def main() -> None:

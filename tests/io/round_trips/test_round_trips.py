@@ -2,13 +2,13 @@
 
 import pytest
 
-from odradek.io.client import Client
 from odradek.io.client.tasks import together
 from odradek.io.shims.tools import TOOLS
 from odradek.io.web.console.app import PAGES, STATIC
 from tests.io.cli.test_timeout import WITH_TIMEOUT
 from tests.io.round_trips.counting import RoundTrips
 from tests.io.round_trips.table import FEW, MANY, NOT_COUNTED, ROWS, measure_odradek, problem_of
+from tests.support.tool_lab import ToolLab
 
 
 @pytest.fixture(scope="module")
@@ -34,8 +34,9 @@ def test_every_command_shim_and_page_has_a_row_or_a_reason():
     assert sorted(missing) == sorted(name for names in NOT_COUNTED.values() for name in names)
 
 
-def test_the_count_sees_a_round_trip_for_each_item_unless_they_are_shared(cli_broker, monkeypatch):
+def test_the_count_sees_a_round_trip_for_each_item_unless_they_are_shared(monkeypatch):
+    lab = ToolLab(monkeypatch, 1)
     counter, names = RoundTrips(monkeypatch), [f"absent-{number}" for number in range(40)]
-    with Client(cli_broker.bootstrap_servers) as client:
+    with lab.client() as client:
         assert counter.of(lambda: [client.cluster([name]) for name in names]) == 40
         assert counter.of(lambda: together(names, lambda name: [client.cluster([name]) for _ in range(3)])) == 3
