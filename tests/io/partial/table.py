@@ -277,7 +277,7 @@ NOT_READINGS = {
         *("user create", "user alter", "user delete", "token create", "token renew", "token expire", "acl add"),
         *("acl remove", "quota set", "quota remove", "mirror run", "mirror promote"),
         *("kafka-console-producer", "kafka-console-share-consumer", "kafka-delete-records", "kafka-leader-election"),
-        "kafka-reassign-partitions",
+        *("kafka-reassign-partitions", "erase_records"),
         *("create_topics", "delete_topics", "grow_topic", "change_configs", "delete_records", "reassign", "elect"),
         *("commit", "delete_offsets", "delete_groups", "set_share_offsets", "delete_share_offsets", "abort_hanging"),
         *("abort_transaction", "add_voter", "remove_voter", "unregister_broker", "raise_features", "create_acls"),
@@ -285,6 +285,7 @@ NOT_READINGS = {
     ),
     "It needs a second cluster, or a feature that the world does not use.": (
         *("mirror verify", "fault list", "kafka-client-metrics", "kafka-streams-groups"),
+        *("erasure_counters", "erasure_statuses", "wait_for_erasures"),
     ),
     "It reads a schema registry or Kafka Connect, or no cluster.": (
         *("schema list", "schema show", "schema register", "schema check", "schema config", "schema delete"),
