@@ -51,8 +51,8 @@ INCIDENTS_FOUND: Final = "incidents found in the notes"
 
 
 def fits(plan: Plan) -> bool:
-    """Return whether the plan has no fault that may destroy users and ACLs."""
-    return not plan.beyond
+    """Return whether the plan has no fault that may destroy users and ACLs, and no node that may ignore them."""
+    return not plan.beyond and "forgotten-authorizer" not in plan.workloads
 
 
 def extend(plan: Plan, rng: Random) -> Plan:
