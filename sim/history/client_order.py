@@ -160,19 +160,14 @@ class ClientOrder:
                 before, after = index[earlier], index[later]
                 if UNKNOWN not in (before, after) and after - before != 1:
                     error = "int-send-skip" if after > before else "int-nonmonotonic-send"
-                    self._report(
-                        error,
-                        op,
-                        key_id,
-                        f"sent {self._describe(earlier)} and then {self._describe(later)}",
-                        before,
-                        after,
-                    )
+                    text = f"sent {self._describe(earlier)} and then {self._describe(later)}"
+                    self._report_send_order(error, op, text, earlier, later)
             if history.types[op] not in {OK, INFO}:
                 continue
             last = sent.get(key_id)
             if last is not None and index[value_ids[0]] != UNKNOWN and index[value_ids[0]] <= index[last]:
-                self._report_send_order(op, key_id, last, value_ids[0])
+                text = f"sent {self._describe(value_ids[0])} after {self._describe(last)} of an earlier operation"
+                self._report_send_order("nonmonotonic-send", op, text, last, value_ids[0])
             known = [value_id for value_id in value_ids if index[value_id] != UNKNOWN]
             if known:
                 sent[key_id] = known[-1]
@@ -183,16 +178,17 @@ class ClientOrder:
         offset, position = self.view.offset_of[value_id], self.view.position_of[value_id]
         return f"{self.history.values[value_id]!r} (offset {offset}, index {position})"
 
-    def _report_send_order(self, op: int, key_id: int, earlier: int, later: int) -> None:
-        """Report that the value `later` is not after `earlier`, which a previous operation sent. The finding has the
+    def _report_send_order(self, error: str, op: int, text: str, earlier: int, later: int) -> None:
+        """Report that the value `later` does not follow `earlier`, which was sent before it. The finding has the
         offset and the value of both."""
+        key_id = self.history.value_key[later]
         before, after = self.view.position_of[earlier], self.view.position_of[later]
         offsets = self.view.offsets[key_id]
         self._report(
-            "nonmonotonic-send",
+            error,
             op,
             key_id,
-            f"sent {self._describe(later)} after {self._describe(earlier)} of an earlier operation",
+            text,
             before,
             after,
             earlier=[offsets[before], self.history.values[earlier]],

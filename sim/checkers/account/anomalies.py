@@ -41,7 +41,7 @@ class Anomalies:
                 return lists_all_offsets and self._is_once_in_each_log(name, detail["value"], detail["offsets"])
             case "ack-offset-mismatch":
                 return self._is_once_in_each_log(name, detail["value"], [detail["acked"], detail["read"]])
-            case "nonmonotonic-send":
+            case "nonmonotonic-send" | "int-nonmonotonic-send":
                 return self._is_from_a_lost_log(name, Observation(*detail["earlier"]), Observation(*detail["later"]))
         return False
 
