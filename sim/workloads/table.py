@@ -144,6 +144,7 @@ SHARES_IF_DENSE: Final = {
     "backlog": 0.1,
     "conversion": 0.4,
     "durability-changes": 0.05,
+    "erasure": 0.08,
     "forgotten-authorizer": 0.2,
     "full-nodes": 0.15,
     "monitoring": 0.4,
@@ -195,7 +196,7 @@ WORKLOADS: Final[dict[str, Workload]] = {
         durability_changes.extend, durability_changes.attach, share=0.15, fits=durability_changes.fits, is_last=True
     ),
     "emulation": Workload(emulation.extend, share=0.1, is_background=True),
-    "erasure": Workload(erasure.extend, erasure.attach, share=0.0, fits=erasure.fits, is_in_fleets=False),
+    "erasure": Workload(erasure.extend, erasure.attach, share=0.15, fits=erasure.fits),
     "error-responses": Workload(error_responses.extend, share=0.3, fits=error_responses.fits),
     "fast-ending": Workload(fast_ending.extend, fast_ending.attach, share=0.85),
     "few-features": Workload(few_features.extend, share=0.5, is_background=True),
