@@ -90,7 +90,7 @@ def problem_of(reading: Reading, view: View) -> str:
     elif not reading.is_sum and not result.facts <= truth:
         problem = "shows something false"
     else:
-        problem = "claims that there is nothing" if required and CLAIM_OF_NOTHING.search(result.text) else ""
+        problem = "claims that there is nothing" if not is_right and CLAIM_OF_NOTHING.search(result.text) else ""
     return problem and f"`{reading.name}` {problem}: {dict(result.facts)}, for {dict(truth)}\n{result.text}"
 
 
