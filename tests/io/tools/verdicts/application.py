@@ -29,6 +29,7 @@ SESSION_MS = 86_400_000
 RATE = 4
 """The records that a producer writes in a tick, on average."""
 CRASH_TICKS = 6
+QUIET_TICKS = 10
 
 WORKS, HANGS, PAUSES, RETRIES, DIES, CRASHES, RESTS = "works", "hangs", "pauses", "retries", "dies", "crashes", "rests"
 OWN, MISSPELT, CREATED, MOVED = "own", "misspelt", "created", "moved"
@@ -72,6 +73,10 @@ class Application:
         self.start = self.end = self.position = 0
         self.offsets: list[int] = []
         """The offsets of the records that a consumer with read_committed gets, or will get."""
+        self._written_at = 0
+        self._after_quiet: list[int] = []
+        self.passed_quiet_at = 0
+        """When the consumer last passed a quiet time of the producer, which makes its oldest unread record younger."""
         self.open_from: int | None = None
         self.committed = 0
         self.fetches: list[tuple[int, int]] = []
@@ -109,6 +114,9 @@ class Application:
             self.write(RATE * self.traffic.every)
 
     def write(self, count: int) -> None:
+        if self.tick - self._written_at > QUIET_TICKS:
+            self._after_quiet.append(len(self.offsets))
+        self._written_at = self.tick
         self.offsets += range(self.end, self.end + count)
         if not self.traffic.ending:
             data = batch(*[b"x"] * count, ts=self.lab.now_ms)
@@ -213,6 +221,8 @@ class Application:
             self._fetch(self.position)
         first, last = bisect_left(self.offsets, self.position), bisect_left(self.offsets, stable)
         after = int(min(last, first + (habits.speed if habits.state == WORKS else 0)))
+        if any(first < index <= after for index in self._after_quiet):
+            self.passed_quiet_at = self.tick
         if after > first:
             self.processed_at = self.tick
             self.position = self.offsets[after - 1] + 1  # As most applications do, it stops before a marker.

@@ -44,6 +44,7 @@ SETTLE_TICKS = 110
 """A trend that bursts hide needs 64 commits to show, and its alert 30 more ticks to fire."""
 SHORT_TICKS = 12
 CHECKED_TICKS = 6
+CRAWL_COMMITS = 4
 
 SETTINGS = {
     "group.initial.rebalance.delay.ms": "0",
@@ -136,7 +137,7 @@ class Watched:
         if self.keeps_up:
             return {OK} if may_read or app.unread or app.position == app.end else {OK, None}, set()
         if self.reads:
-            return {WARN, ERR}, {FALLS_BEHIND}
+            return {WARN, ERR}, None if app.passed_quiet_at > self.changed_at + SHORT_TICKS else {FALLS_BEHIND}
         if is_visible and habits.is_member:
             return {ERR}, {STALLED}
         return ({WARN, ERR, None}, None) if is_visible else (ANY_STATUS, None)
@@ -162,6 +163,12 @@ class Watched:
         assert has_lost or not gauges["odradek_group_lost_records"]
         if app.tick - app.skipped_at < LOSS_TICKS and app.habits.is_member and app.skipped_at > self.changed_at:
             assert gauges.get("odradek_group_skipped_records") == len(app.skipped), "skipped records are not counted"
+
+    def check_crawl(self, status: float | None) -> None:
+        """A consumer that is far too slow for a steady producer need not settle to lose its OK."""
+        app = self.app
+        if self.reads and (app.habits.speed, app.traffic.every) == (1, 1) and app.traffic.ending != "open":
+            assert status != OK or app.tick - self.changed_at <= CRAWL_COMMITS * app.habits.commits_every, "it crawls"
 
     def check_settled(self, status: float | None, reason: str, may_read: bool) -> None:
         app = self.app
@@ -254,6 +261,7 @@ class VerdictIsTrue(RuleBasedStateMachine):
                 watched.alerts[app.tick] = set()
             try:
                 watched.check_causes(gauges, reason)
+                watched.check_crawl(status)
                 if app.tick - watched.changed_at > SETTLE_TICKS - CHECKED_TICKS:
                     watched.check_settled(status, reason, self.may_read)
             except AssertionError as error:
