@@ -37,7 +37,8 @@ def spring():
     def list_classes(flag):
         # With a group that no service uses, the command ends after the first start.
         options = """--post localhost:8080/orders --records tables.sql --group unused --shared-files --instances 1
-            --store mariadb://db/shop --schema tables.sql --env SPRING_DATASOURCE_URL=jdbc:mariadb://db/shop"""
+            --store mariadb://db/shop --schema tables.sql
+            --env SPRING_DATASOURCE_URL=jdbc:mariadb://db/shop?sslMode=disable"""
         sim_service("spring", variables, *options.split(), "--", "java", flag, "Orders")
 
     variables["JAVA_TOOL_OPTIONS"] += f" {jvm.archived(Path(classes).name, jars, list_classes)}"

@@ -7,7 +7,7 @@ services:
       SPRING_KAFKA_CONSUMER_PROPERTIES_SESSION_TIMEOUT_MS: 10000
 
 environment:
-  SPRING_DATASOURCE_URL: jdbc:mariadb://db/shop
+  SPRING_DATASOURCE_URL: jdbc:mariadb://db/shop?sslMode=disable
   SPRING_DATASOURCE_USERNAME: shop
 instances: 1
 
