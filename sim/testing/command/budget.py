@@ -7,9 +7,12 @@ from typing import Final
 
 from odradek.io.base.quantities import BadValue, duration_ms
 
-RESERVE_S: Final = 2.0
-REAL_RESERVE_S: Final = 10.0
-"""The campaign ends this much earlier, so that its processes can be stopped and the verdict written in time."""
+RESERVE_S_MIN: Final = 2.0
+REAL_RESERVE_S_MIN: Final = 10.0
+RESERVE_S_MAX: Final = 15.0
+RESERVE_SHARE: Final = 0.05
+"""The campaign ends earlier by this share of the budget, within these bounds. That leaves time for the start of Python,
+for stopping the processes and for the verdict, which take several seconds on a busy machine."""
 
 
 class BudgetSpent(KeyboardInterrupt):
@@ -27,7 +30,8 @@ class Budget:
             raise ValueError(f"--budget: {error}") from None
         if not seconds:
             raise ValueError(f"--budget {text} leaves no time for a run: give a duration such as 2m")
-        self._end_s = time.monotonic() + seconds - min(seconds / 2, REAL_RESERVE_S if is_real else RESERVE_S)
+        reserve_s = max(REAL_RESERVE_S_MIN if is_real else RESERVE_S_MIN, RESERVE_SHARE * seconds)
+        self._end_s = time.monotonic() + seconds - min(reserve_s, RESERVE_S_MAX, seconds / 2)
 
     @property
     def left_s(self) -> float:

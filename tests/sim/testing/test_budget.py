@@ -157,7 +157,7 @@ def test_a_log_gets_few_lines_of_progress(monkeypatch, capsys):
         "aimed faults: 10 of 100 done, about 4 min left; the budget ends in 3 min",
         "aimed faults: 20 of 100 done, about 4 min left; the budget ends in 3 min",
         "aimed faults: 40 of 100 done, about 3 min left; the budget ends in 2 min",
-        "aimed faults: 60 of 100 done, about 2 min left; the budget ends in 58 s",
+        "aimed faults: 60 of 100 done, about 2 min left; the budget ends in 48 s",
         "aimed faults: 80 of 100 done, about 60 s left; the budget ends in 1 s",
     ]
 
