@@ -22,8 +22,8 @@ LIKELIEST_FIRST: Final = (
     (("kill", "stop", CALL_ERROR, CALL_REFUSED), ANY_MOMENT),
     ((CALL_NO_REPLY, CALL_SLOW, *SINGLE_FAILURES), ANY_MOMENT),
 )
-"""Kinds of faults with kinds of moments, by how many bugs of our samples and mutants they find (../README.md). Bad
-input and outages follow these."""
+"""Kinds of faults with kinds of moments, roughly by how many of the bugs in `tests/sim/testing/verdict/table.py` they
+find. Bad input and outages follow these."""
 SERVICE: Final = re.compile(r" in ([\w.-]+)(?:,|$)")
 """How the name of a moment ends if there are several services."""
 
