@@ -22,7 +22,6 @@ from odradek.core.config.setting import ConfigError
 from odradek.io.base.encodings import text_of
 from odradek.io.base.http.endpoint import HttpEndpoint, Policy
 from odradek.io.base.http.exchange import NoResponse
-from odradek.io.base.http.proxies import ProxyUse
 from odradek.io.base.http.replies import RETRIABLE_STATUSES
 from odradek.io.base.http.security import HttpSecurity
 from odradek.io.base.named_files import read_file
@@ -92,7 +91,7 @@ class Provider:
             reply = self._endpoint.request("POST" if form else "GET", target, body, headers, retries=retries)
             if reply.status == 200:
                 return text_of(reply.body, "the response")
-            why = f"HTTP status {reply.status}{reply.remarks(filter(None, secrets))}"
+            why = f"HTTP status {reply.status}{reply.remarks(filter(None, secrets))}{reply.via}"
             if reply.status in RETRIABLE_STATUSES:
                 kind = ProviderUnavailable
             elif reply.status in BAD_CLIENT:
@@ -109,7 +108,7 @@ class Provider:
         policy = Policy(
             TIMEOUT_S,
             self._patience_s,
-            ProxyUse.ALWAYS,
+            uses_proxy=True,
             is_address_verified=True,
             headers={"Accept": "application/json"},
             response_bytes_max=BYTES_MAX,

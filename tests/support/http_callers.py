@@ -14,7 +14,6 @@ from odradek.core.config.setting import ConfigError
 from odradek.core.features.schema_validation.registry import RegistryFailure, SchemaQuery, SubjectRule
 from odradek.io.base.errors import Failed
 from odradek.io.base.http.commands import security_of_command
-from odradek.io.base.http.proxies import ProxyUse
 from odradek.io.base.oauth import Provider, TokenSource
 from odradek.io.broker.schema_lookups import RegistryInstance
 from odradek.io.cli.shared.registry_options import registry_client
@@ -33,7 +32,7 @@ class Caller(NamedTuple):
     """`make(url, ca, certificate)` returns a function that makes one call, with a login if the caller has one."""
     result: bytes
     """The body of a good response."""
-    proxy: ProxyUse = ProxyUse.NEVER
+    uses_proxy: bool = False
     follows_redirects: bool = False
     retries: bool = False
     has_tls: bool = True
@@ -110,10 +109,10 @@ def _forwarding(url, ca, certificate):
 
 
 CALLERS = {
-    "a command's registry": Caller(_registry, b"[]", ProxyUse.FIRST, follows_redirects=True, retries=True),
+    "a command's registry": Caller(_registry, b"[]", uses_proxy=True, follows_redirects=True, retries=True),
     "Kafka Connect": Caller(_connect, b"{}", follows_redirects=True, retries=True),
-    "a token": Caller(_token, b'{"access_token": "a.b.c"}', ProxyUse.ALWAYS, retries=True),
-    "a node's signing keys": Caller(_keys, b"{}", ProxyUse.ALWAYS),
+    "a token": Caller(_token, b'{"access_token": "a.b.c"}', uses_proxy=True, retries=True),
+    "a node's signing keys": Caller(_keys, b"{}", uses_proxy=True),
     "a node's schema lookup": Caller(_lookup, b'["t-value"]'),
     "the image's sr-ready": Caller(_readiness, b"{}", has_tls=False),
 }

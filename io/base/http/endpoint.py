@@ -1,9 +1,8 @@
 """`HttpEndpoint` describes one HTTP service: its URLs, trust, client certificate, login, proxy and retries.
 
-A call goes through four layers. `request` retries by the rule in `outages.py`. Each attempt tries the servers in turn,
-beginning with the one that last gave a final response, which is one that no retry would change. For each server, a
-route is chosen: through the proxy, or direct. On that route, redirects are followed, and `exchange.py` sends each
-request.
+A call goes through three layers. `request` retries by the rule in `outages.py`. Each attempt tries the servers in turn,
+beginning with the one that last gave a final response, which is one that no retry would change. At each server,
+redirects are followed, and `exchange.py` sends each request, through the proxy that `proxies.py` chooses.
 
 Invariants:
 
@@ -16,7 +15,6 @@ Invariants:
 from base64 import b64decode
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
-from enum import Enum
 from functools import partial
 from math import inf
 from time import monotonic
@@ -25,18 +23,16 @@ from typing import NamedTuple
 from urllib.parse import SplitResult, urlsplit
 
 from odradek.io.base.http.exchange import RESPONSE_BYTES_MAX, NoResponse, Untrusted, send_request
-from odradek.io.base.http.proxies import ProxyUse, proxy_for
+from odradek.io.base.http.proxies import proxy_for
 from odradek.io.base.http.replies import RETRIABLE_STATUSES, Reply
 from odradek.io.base.http.security import HttpSecurity
-from odradek.io.base.http.urls import address_of, origin_of, without_login
+from odradek.io.base.http.urls import origin_of, without_login
 from odradek.io.base.notices import NOTICEABLE_S, notify
 from odradek.io.base.outages import RETRY_S, Outage
 from odradek.io.base.text import lasting
 
 TOO_MANY_REQUESTS = 429
 REDIRECTS_MAX = 5
-TRIAL_S = 3.0
-"""The timeout on a route that has not worked yet, while another route is left to try."""
 BUSY_S_MAX = 60.0
 """A server that has asked for a longer pause gets another call after this time, because it may have recovered."""
 
@@ -49,7 +45,8 @@ class Policy(NamedTuple):
     patience_s: float = 0.0
     """For how long an outage is waited out. Retries end after `RETRY_S` if that is shorter; only the pauses that a
     `Retry-After` asks for may use all of this time."""
-    proxy: ProxyUse = ProxyUse.NEVER
+    uses_proxy: bool = False
+    """Whether the proxy variables apply."""
     follows_redirects: bool = False
     is_address_verified: bool = False
     """If false, a service that has never responded gets less patience, because its address may be mistyped."""
@@ -65,19 +62,12 @@ class _Request(NamedTuple):
     is_repeatable: bool
 
 
-class _Route(Enum):
-    PROXY = "through the proxy"
-    DIRECT = "direct"
-
-
 class _Server:
     """One URL of an endpoint, and what the calls so far have shown about it."""
 
     def __init__(self, url: SplitResult, authorization: str) -> None:
         self.url = url
         self.authorization = authorization
-        self.route: _Route | None = None
-        """The route that has reached the service; None before one has, and after it has failed."""
         self._busy_reply = Reply(TOO_MANY_REQUESTS, b"")
         self._replied_at = -inf
         """The monotonic time at which `_busy_reply`, the last response with a `Retry-After`, has arrived."""
@@ -137,7 +127,7 @@ class HttpEndpoint:
         a plain request, so only HTTPS may use one."""
         urls = [server.url for server in self._servers]
         is_encrypted = all(url.scheme == "https" for url in urls)
-        policy = self._policy if is_encrypted else self._policy._replace(proxy=ProxyUse.NEVER)
+        policy = self._policy if is_encrypted else self._policy._replace(uses_proxy=False)
         endpoint = HttpEndpoint(urls, policy, self._security)
         endpoint._servers = [_Server(url, authorization) for url in urls]
         return endpoint
@@ -194,9 +184,7 @@ class HttpEndpoint:
         for index in (*range(first, len(self._servers)), *range(first)):
             server = self._servers[index]
             try:
-                outcome: Reply | NoResponse = server.reply(
-                    partial(self._send_by_route, server, request), request.is_repeatable
-                )
+                outcome: Reply | NoResponse = server.reply(partial(self._send, server, request), request.is_repeatable)
             except NoResponse as error:
                 outcome = error
             if isinstance(outcome, Reply) and outcome.status not in RETRIABLE_STATUSES:
@@ -208,77 +196,19 @@ class HttpEndpoint:
         failures = {url: outcome for url, outcome in outcomes.items() if isinstance(outcome, NoResponse)}
         if len(failures) < len(outcomes):
             return next(outcome for outcome in outcomes.values() if isinstance(outcome, Reply))
-        return _combined(list(failures.values()), "; ".join(f"{url}: {error}" for url, error in failures.items()))
+        return NoResponse(
+            "; ".join(f"{url}: {error}" for url, error in failures.items()),
+            sent=any(error.sent for error in failures.values()),
+            retriable=any(error.retriable for error in failures.values()),
+        )
 
-    # Routes -----------------------------------------------------------------------------------------------------------
-
-    def _send_by_route(self, server: _Server, request: _Request) -> Reply:
-        """Send a request to one server, through its proxy or directly. Raises `NoResponse`."""
-        try:
-            proxy = proxy_for(server.url, self._policy.proxy)
-        except ValueError as error:
-            if self._policy.proxy is ProxyUse.ALWAYS:
-                raise NoResponse(str(error), sent=False, retriable=False) from None
-            notify("proxy variable", f"{error}: connecting directly.")
-            proxy = None
-        if proxy is None or self._policy.proxy is ProxyUse.ALWAYS:
-            return self._send(server, request, proxy)
-        if server.route is None:
-            if request.is_repeatable:
-                return self._find_route(server, request, proxy)
-            with suppress(NoResponse):  # `_find_route` may send its request twice, so it gets a harmless one.
-                probed = self._find_route(server, _Request("GET", "/", b"", {}, is_repeatable=True), proxy)
-                if probed.status == TOO_MANY_REQUESTS:
-                    return probed
-        try:
-            reply = self._send(server, request, None if server.route is _Route.DIRECT else proxy)
-        except NoResponse:
-            server.route = None
-            raise
-        if server.route is _Route.PROXY and not _is_from_service(reply):
-            server.route = None
-        return reply
-
-    def _find_route(self, server: _Server, request: _Request, proxy: SplitResult) -> Reply:
-        """Send a request through the proxy, and directly if that does not reach the service. `https_proxy` is often
-        meant for the internet, while `no_proxy` lacks the servers of the company."""
-        trial_s = min(TRIAL_S, self._policy.timeout_s / 3)
-        try:
-            proxied: Reply | NoResponse = self._send(server, request, proxy, timeout_s=trial_s)
-        except NoResponse as error:
-            proxied = error
-        if isinstance(proxied, Reply) and _is_from_service(proxied):
-            server.route = _Route.PROXY
-            return proxied
-        try:
-            direct = self._send(server, request, None, connect_s=trial_s)
-        except NoResponse as error:
-            if isinstance(proxied, Reply):
-                return proxied
-            if not proxied.has_timed_out:
-                raise _combined([proxied, error], f"{proxied}; directly: {error}") from None
-            slow = self._send(server, request, proxy)  # The trial may have been too short for the only route.
-            server.route = _Route.PROXY if _is_from_service(slow) else None
-            return slow
-        is_same_error = isinstance(proxied, Reply) and proxied.status == direct.status and not _is_from_service(direct)
-        if not is_same_error:
-            server.route = _Route.DIRECT
-            host = server.url.hostname
-            advice = f"connecting directly. Add {host} to no_proxy."
-            notify(f"proxy for {host}", f"the proxy {address_of(proxy)} does not reach {host}: {advice}")
-        return direct
-
-    def _send(
-        self,
-        server: _Server,
-        request: _Request,
-        proxy: SplitResult | None,
-        *,
-        timeout_s: float | None = None,
-        connect_s: float | None = None,
-    ) -> Reply:
-        """Send a request on one route, and follow its redirects within the server's origin. Raises `NoResponse`."""
+    def _send(self, server: _Server, request: _Request) -> Reply:
+        """Send a request to one server, and follow its redirects within the server's origin. Raises `NoResponse`."""
         policy = self._policy
+        try:
+            proxy = proxy_for(server.url) if policy.uses_proxy else None
+        except ValueError as error:
+            raise NoResponse(str(error), sent=False, retriable=False) from None
         login = {"Authorization": server.authorization} if server.authorization else {}
         url = without_login(server.url) + request.target
         for _ in range(1 + REDIRECTS_MAX):
@@ -289,8 +219,7 @@ class HttpEndpoint:
                     request.body,
                     {**policy.headers, **login, **request.headers},
                     self._security.tls_context() if server.url.scheme == "https" else None,
-                    timeout_s or policy.timeout_s,
-                    connect_s=connect_s,
+                    policy.timeout_s,
                     bytes_max=policy.response_bytes_max,
                     proxy=proxy,
                 )
@@ -303,12 +232,6 @@ class HttpEndpoint:
         return reply
 
 
-def _combined(failures: list[NoResponse], text: str) -> NoResponse:
-    """One error for the failures of a request at several servers or on several routes."""
-    sent = any(failure.sent for failure in failures)
-    return NoResponse(text, sent=sent, retriable=any(failure.retriable for failure in failures))
-
-
 def _is_retriable(outcome: Reply | NoResponse) -> bool:
     return outcome.retriable if isinstance(outcome, NoResponse) else outcome.status in RETRIABLE_STATUSES
 
@@ -317,18 +240,6 @@ def _may_resend(request: _Request, outcome: Reply | NoResponse) -> bool:
     """Whether sending the request again cannot do harm."""
     was_not_carried_out = not outcome.sent if isinstance(outcome, NoResponse) else outcome.status == TOO_MANY_REQUESTS
     return request.is_repeatable or was_not_carried_out
-
-
-def _is_from_service(reply: Reply) -> bool:
-    """Whether a response that has come through a proxy is the service's own. Inside TLS it must be. Without TLS the
-    proxy may have made it, even with status 200, so it must be a result in JSON, or an error in Confluent's form.
-    A rate limit counts too, because it must not be evaded."""
-    if reply.url.startswith("https:") or reply.status == TOO_MANY_REQUESTS:
-        return True
-    if 200 <= reply.status < 300:
-        return reply.status == 204 or reply.body.lstrip()[:1] in (b"{", b"[", b'"') or reply.body.strip().isdigit()
-    document = reply.document()
-    return isinstance(document, dict) and "error_code" in document
 
 
 def _stays_at(server: SplitResult, method: str, reply: Reply) -> bool:

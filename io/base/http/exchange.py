@@ -40,12 +40,11 @@ _TLS_REFUSALS = {
 class NoResponse(Exception):
     """No complete response has arrived. The text says why."""
 
-    def __init__(self, text: str, *, sent: bool, retriable: bool, has_timed_out: bool = False) -> None:
+    def __init__(self, text: str, *, sent: bool, retriable: bool) -> None:
         super().__init__(text)
         self.sent = sent
         """True if the request may have been carried out."""
         self.retriable = retriable
-        self.has_timed_out = has_timed_out
 
 
 class Untrusted(NoResponse):
@@ -60,14 +59,13 @@ def send_request(
     trust: ssl.SSLContext | None,
     timeout_s: float,
     *,
-    connect_s: float | None = None,
     bytes_max: int = RESPONSE_BYTES_MAX,
     proxy: SplitResult | None = None,
 ) -> Reply:
     """Send a request once, and return the response. Raises `NoResponse`, also if the request makes no progress for
-    `timeout_s`, or if the response has more than `bytes_max`. `connect_s` is another timeout for connecting."""
+    `timeout_s`, or if the response has more than `bytes_max`."""
     sent = False
-    via = "" if proxy is None else f" (through the proxy {address_of(proxy)})"
+    via = "" if proxy is None else f" (through the proxy {address_of(proxy)}: to bypass it, add the host to no_proxy)"
     try:
         parts = urlsplit(url)
         path = (parts.path or "/") + f"?{parts.query}" * bool(parts.query)
@@ -75,7 +73,7 @@ def send_request(
         if proxy is not None and parts.scheme == "http":
             path = f"http://{address_of(parts)}{path}"
             headers |= _proxy_login(proxy)
-        with closing(_connection(parts, proxy, trust, connect_s or timeout_s)) as connection:
+        with closing(_connection(parts, proxy, trust, timeout_s)) as connection:
             connection.connect()
             connection.sock.settimeout(timeout_s)
             sent = True
@@ -83,14 +81,13 @@ def send_request(
                 connection.request(method, path, progress.pieces_of(body) if body else None, headers)
                 with connection.getresponse() as response:
                     received = {name.lower(): value for name, value in response.getheaders()}
-                    return Reply(response.status, progress.body_of(response, bytes_max), received, url)
+                    content = progress.body_of(response, bytes_max)
+                    return Reply(response.status, content, received, url, via if parts.scheme == "http" else "")
     except ssl.SSLCertVerificationError as error:
         text = f"its certificate is not trusted ({error.verify_message.rstrip('.')}){via}"
         raise Untrusted(text, sent=False, retriable=False) from None
     except OSError as error:
         why, retriable = _explained(error)
-        has_timed_out = isinstance(error, TimeoutError)
-        raise NoResponse(why + via, sent=sent, retriable=retriable, has_timed_out=has_timed_out) from None
     except IncompleteRead:
         why, retriable = "the connection closed inside the response", True
     except HTTPException, ValueError:

@@ -41,6 +41,8 @@ class Reply(NamedTuple):
     """The names are in lower case."""
     url: str = ""
     """The URL that was requested, without a login."""
+    via: str = ""
+    """For the end of an error message: the proxy that may have made this response itself. None can inside TLS."""
 
     def document(self) -> object:
         """The body as JSON, or None if it is not JSON."""

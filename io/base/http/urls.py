@@ -5,6 +5,7 @@ Invariant: no error repeats a URL, because it may have a password.
 
 import re
 from base64 import b64encode
+from ipaddress import ip_address
 from urllib.parse import SplitResult, unquote, urlsplit
 
 DEFAULT_PORTS = {"http": 80, "https": 443}
@@ -61,3 +62,10 @@ def login_of(url: SplitResult) -> str:
 def basic_login(user_and_password: str) -> str:
     """The value of the Authorization header for USER:PASSWORD (RFC 7617)."""
     return f"Basic {b64encode(user_and_password.encode(errors='surrogateescape')).decode()}"
+
+
+def is_loopback(url: SplitResult) -> bool:
+    try:
+        return ip_address(url.hostname or "").is_loopback
+    except ValueError:
+        return url.hostname == "localhost"

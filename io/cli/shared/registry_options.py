@@ -107,7 +107,6 @@ def _check_cluster(url: str, inherited_from: str, connect: Callable[[], Client],
 
 def inherit_login(registry: RegistryClient, connect: Callable[[], Client]) -> None:
     """Let a registry client log in as the clients of `connect` do, if the registry asks for that."""
-    from odradek.io.base.http.proxies import THIS_MACHINE  # noqa: PLC0415 - start-up time
     from odradek.io.web.registry.client import CLUSTER_REALM, realm_of  # noqa: PLC0415 - start-up time
     from odradek.io.web.registry.errors import Code, RegistryError  # noqa: PLC0415 - start-up time
 
@@ -125,7 +124,7 @@ def inherit_login(registry: RegistryClient, connect: Callable[[], Client]) -> No
                 return None
             urls = map(urlsplit, registry.endpoint.urls)
             try:
-                if not all(url.scheme == "https" or url.hostname in THIS_MACHINE for url in urls):
+                if not all(url.scheme == "https" or url.hostname in ("localhost", "127.0.0.1", "::1") for url in urls):
                     why = "it is reached without HTTPS"
                 elif f'"{realm_of(cluster.metadata(()).id)}"' not in challenge:
                     why = "it belongs to another cluster"

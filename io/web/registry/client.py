@@ -15,7 +15,6 @@ from urllib.parse import quote, unquote, urlsplit
 from odradek.io.base.http.commands import endpoint_of_command, security_of_command
 from odradek.io.base.http.endpoint import HttpEndpoint, Policy
 from odradek.io.base.http.exchange import NoResponse
-from odradek.io.base.http.proxies import ProxyUse
 from odradek.io.base.http.replies import Reply
 from odradek.io.base.http.security import HttpSecurity
 from odradek.io.base.http.urls import split_urls
@@ -72,7 +71,7 @@ class RegistryClient:
         self, url: str, *, ca: str | None = None, timeout_s: float = 30.0, security: HttpSecurity | None = None
     ) -> None:
         headers = {"Content-Type": MEDIA_TYPE}
-        policy = Policy(timeout_s, timeout_s, ProxyUse.FIRST, follows_redirects=True, headers=headers)
+        policy = Policy(timeout_s, timeout_s, uses_proxy=True, follows_redirects=True, headers=headers)
         security = security or security_of_command(ca, "--registry-ca")
         self.endpoint = endpoint_of_command(split_urls(url, "a registry"), policy, security)
         self.url = self.endpoint.url
@@ -248,7 +247,7 @@ class RegistryClient:
             text = f"{self.url} does not answer like a schema registry (HTTP {reply.status})"
         else:
             text = f"the registry at {self.url} has responded with HTTP {reply.status}"
-        raise RegistryError(Code.UNAVAILABLE, text + self.endpoint.remarks(reply) * (reply.status != 200))
+        raise RegistryError(Code.UNAVAILABLE, text + self.endpoint.remarks(reply) * (reply.status != 200) + reply.via)
 
     def verify_cluster(self) -> None:
         """Call `check_cluster`, unless it has passed already."""

@@ -11,20 +11,18 @@ from urllib.parse import quote
 import pytest
 
 from odradek.io.base import notices, oauth, outages
-from odradek.io.base.http import endpoint
-from odradek.io.base.http.proxies import ProxyUse, proxy_for
+from odradek.io.base.http import endpoint, proxies
 from odradek.io.base.http.replies import Reply
 from odradek.io.base.http.urls import basic_login, login_of, split_url, split_urls, without_login
-from odradek.io.testing import held_port
 from odradek.io.web.registry.client import RegistryClient
 from odradek.io.web.registry.errors import RegistryError
 from tests.support.http_callers import CALLERS, FORWARDING, PASSWORD, each_caller, without_proxies  # noqa: F401 - a fixture
-from tests.support.http_servers import DROP, HANG, Scripted
+from tests.support.http_servers import DROP, Scripted
 from tests.support.pki import Authority
 
 REGISTRY = CALLERS["a command's registry"]
 FAR = "127.0.0.2"
-"""An address on this machine to which the proxy variables apply."""
+"""An address on this machine that the fixture `proxy` passes off as that of another."""
 
 
 @pytest.fixture
@@ -41,6 +39,7 @@ def server(serve):
 @pytest.fixture
 def proxy(serve, monkeypatch):
     proxy = serve()
+    monkeypatch.setattr(proxies, "is_loopback", lambda url: url.hostname != FAR)
     for name in ("http_proxy", "HTTPS_PROXY"):
         monkeypatch.setenv(name, f"http://a:b@{proxy.address}")
     return proxy
@@ -246,7 +245,7 @@ def test_only_the_callers_that_should_use_the_proxy_do(caller, serve, proxy):
 
     assert caller.failure(server) == ""
 
-    if caller.proxy is ProxyUse.NEVER:
+    if not caller.uses_proxy:
         assert proxy.seen == []
     else:
         (seen,) = proxy.seen
@@ -254,7 +253,7 @@ def test_only_the_callers_that_should_use_the_proxy_do(caller, serve, proxy):
         assert server.seen == []
 
 
-@each_caller(lambda caller: caller.proxy is not ProxyUse.NEVER)
+@each_caller(lambda caller: caller.uses_proxy)
 def test_https_is_tunnelled_and_neither_side_sees_the_others_login(caller, serve, proxy, tmp_path):
     ca, context = Authority(tmp_path), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(ca.issue("server", host=FAR))
@@ -269,28 +268,28 @@ def test_https_is_tunnelled_and_neither_side_sees_the_others_login(caller, serve
 @pytest.mark.parametrize(
     ("host", "no_proxy", "is_direct"),
     [
-        *[(host, "", True) for host in ("localhost", "LOCALHOST", "127.0.0.1", "[::1]")],
-        (FAR, "", False),
-        (FAR, "*", True),
-        (FAR, "other.test, 127.0.0.0/8", True),
-        (FAR, "127.1.0.0/16", False),
+        *[(host, "", True) for host in ("localhost", "LOCALHOST", "127.0.0.1", "127.0.0.2", "[::1]")],
+        ("192.0.2.1", "", False),
+        ("192.0.2.1", "*", True),
+        ("192.0.2.1", "other.test, 192.0.0.0/8", True),
+        ("192.0.2.1", "192.1.0.0/16", False),
         ("registry.corp.test", ".corp.test", True),
         ("registry.corp.test", "other.test, *.Corp.test", True),
         ("registry.corp.test", "*.corp.test:8081", True),
         ("registry.corp.test", "*.corp.test:8082", False),
         ("registry.notcorp.test", "*.corp.test", False),
-        (FAR, "other.test,*", True),
+        ("192.0.2.1", "other.test,*", True),
     ],
 )
-def test_this_machine_and_the_hosts_of_no_proxy_have_no_proxy(proxy, monkeypatch, host, no_proxy, is_direct):
+def test_this_machine_and_the_hosts_of_no_proxy_have_no_proxy(monkeypatch, host, no_proxy, is_direct):
+    monkeypatch.setenv("http_proxy", "127.0.0.1:1")
     monkeypatch.setenv("no_proxy", no_proxy)
 
-    assert (proxy_for(split_url(f"{host}:8081", "a registry"), ProxyUse.FIRST) is None) == is_direct
+    assert (proxies.proxy_for(split_url(f"{host}:8081", "a registry")) is None) == is_direct
 
 
 PROXY_FAILURES = {
     "closes": DROP,
-    "hangs": HANG,
     "wants a login": (407, b"", {}),
     "forbids": (403, b'{"message": "blocked"}', {}),
     "cannot connect": (503, b"", {}),
@@ -300,60 +299,34 @@ PROXY_FAILURES = {
 
 
 @pytest.mark.parametrize("failure", PROXY_FAILURES)
-def test_a_registry_that_the_proxy_does_not_reach_is_reached_directly(serve, proxy, reported, monkeypatch, failure):
-    monkeypatch.setattr(endpoint, "TRIAL_S", 0.5 if failure == "hangs" else 60)
+def test_a_proxy_that_fails_is_bypassed_only_by_no_proxy_which_the_error_names(serve, proxy, monkeypatch, failure):
     server, proxy.usual = serve(FAR), PROXY_FAILURES[failure]
-    server.script = [(200, b"{}", {}), (200, b"[1]", {})]
-    registry = RegistryClient(server.url)
 
-    assert (registry.delete("orders"), registry.subjects()) == ([1], [])
-    assert [seen.method for seen in proxy.seen] == ["GET"]
-    assert [seen.method for seen in server.seen] == ["GET", "DELETE", "GET"]
-    assert [f"Add {FAR} to no_proxy" in text for text in reported] == [True]
+    assert f"through the proxy {proxy.address}: to bypass it, add the host to no_proxy" in REGISTRY.failure(server)
+    assert server.seen == []
 
-
-@pytest.mark.parametrize("variable", ["closed", "socks5://127.0.0.1:1", "http://["])
-def test_a_proxy_that_cannot_be_used_leaves_the_registry_reachable(serve, monkeypatch, variable):
-    with held_port() as held:
-        monkeypatch.setenv("http_proxy", f"127.0.0.1:{held.getsockname()[1]}" if variable == "closed" else variable)
-
-        assert REGISTRY.failure(serve(FAR)) == ""
+    monkeypatch.setenv("no_proxy", FAR)
+    assert REGISTRY.failure(server) == ""
 
 
-@each_caller(lambda caller: caller.proxy is not ProxyUse.NEVER)
-def test_a_proxy_that_is_named_with_https_gets_nothing_in_plain_text(caller, serve, proxy, reported, monkeypatch):
-    monkeypatch.setenv("http_proxy", f"https://user:{PASSWORD}@{proxy.address}")
+@each_caller(lambda caller: caller.uses_proxy)
+@pytest.mark.parametrize("start", ["https://", "socks5://", "http://["])
+def test_a_proxy_that_cannot_be_used_gets_nothing_and_is_not_bypassed(caller, serve, proxy, monkeypatch, start):
+    monkeypatch.setenv("http_proxy", f"{start}user:{PASSWORD}@{proxy.address}")
     server = serve(FAR)
 
     failure = caller.failure(server)
 
-    (message,) = [failure] if caller.proxy is ProxyUse.ALWAYS else reported
-    assert "http_proxy must be http://HOST:PORT" in message
-    assert PASSWORD not in message
-    assert proxy.seen == []
-    assert bool(server.seen) == (caller.proxy is ProxyUse.FIRST)
+    assert "http_proxy must be http://HOST:PORT" in failure
+    assert "no_proxy" in failure
+    assert PASSWORD not in failure
+    assert (proxy.seen, server.seen) == ([], [])
 
 
-@pytest.mark.parametrize("scheme", ["socks5", "https"])
-def test_an_all_proxy_for_other_programs_is_passed_over_without_a_notice(serve, reported, monkeypatch, scheme):
-    proxy = serve()
-    monkeypatch.setenv("all_proxy", f"{scheme}://user:{PASSWORD}@{proxy.address}")
-
-    assert (REGISTRY.failure(serve(FAR)), proxy.seen, reported) == ("", [], [])
-
-
-def test_a_refusal_of_the_registry_itself_does_not_bypass_the_proxy(serve, proxy):
+def test_a_refusal_of_the_registry_itself_is_not_blamed_on_the_proxy(serve, proxy):
     server, proxy.usual = serve(FAR), (401, b'{"error_code": 401, "message": "Unauthorized"}', {})
 
     assert (REGISTRY.failure(server), server.seen) == ("Unauthorized", [])
-
-
-def test_a_slow_proxy_that_is_the_only_route_gets_the_whole_timeout(serve, proxy, monkeypatch):
-    monkeypatch.setattr(endpoint, "TRIAL_S", 0.5)
-    server, proxy.script = serve(FAR), [HANG]
-    server.script = [DROP] * 100
-
-    assert REGISTRY.failure(server) == ""
 
 
 def test_an_identity_provider_is_never_reached_past_its_proxy(serve, proxy):
@@ -361,7 +334,7 @@ def test_an_identity_provider_is_never_reached_past_its_proxy(serve, proxy):
 
     failure = CALLERS["a token"].failure(server, f"https://{server.address}")
 
-    assert f"HTTP status 407 (through the proxy {proxy.address})" in failure
+    assert f"HTTP status 407 (through the proxy {proxy.address}:" in failure
     assert server.seen == []
 
 
