@@ -79,7 +79,8 @@ def delete(visit: Visit) -> Response:
 
     with visit.client() as client:
         step = removing_acls(client, [acl])
-    return visit.form("delete_acl", act, step=step, acl=acl, facts=zip(ACL_COLUMNS, acl_cells(acl), strict=True))
+    cells = zip(ACL_COLUMNS, acl_cells(acl), strict=True)
+    return visit.form("delete_acl", act, step, step=step, acl=acl, facts=cells)
 
 
 def _named(visit: Visit) -> Acl:

@@ -1,7 +1,7 @@
 """The pages of consumer groups: the list, one group, a reset of its offsets, its deletion.
 
 Invariant: a reset commits the offsets that its preview showed, and no others, and only while they are still in the logs
-of the same topics.
+of the same topics, and the group is where the preview showed it.
 """
 
 import re
@@ -105,9 +105,7 @@ def _waiting(visit: Visit, group: GroupRow) -> dict[str, Any]:
         return values
     try:
         with visit.client() as client, client.deadline.within(WAITING_WAIT_S):
-            positions = group_state(client, group.name).positions
-            starts = {partition: position.offset for partition, position in positions.items()}
-            results = waiting_records(client, group.name, starts, values["limits"])
+            results = waiting_records(client, group.name, _positions(client, group.name), values["limits"])
     except ClientError as error:
         return values | {"waiting_error": sentence(error)}
     rows = [(partition, records) for partition, ranges in results.succeeded.items() for records in ranges]
@@ -149,6 +147,9 @@ def reset(visit: Visit) -> Response:
                 return _preview(visit, client, group)
             offsets = dict(map(_previewed, visit.text("offsets").split()))
             _check_preview(client, offsets, visit.text("topic_ids").split())
+            old = _positions(client, name)
+            if not visit.shows([old.get(partition) for partition in offsets]):
+                raise Rejected("Nothing was changed: the group has moved since the preview. Preview again.", 409)
             # A node takes a second move forwards on one connection for the commit of a consumer, and keeps no note.
             with client.twin(client.deadline.left_s, client.patience_s) as own:
                 (set_share_offsets if group.detail.share else commit)(own, name, offsets)
@@ -162,7 +163,7 @@ def reset(visit: Visit) -> Response:
 def _preview(visit: Visit, client: Client, group: GroupRow) -> Response:
     target = _wish(visit)
     only = visit.number("partition", 0, INT32_MAX, -1)
-    old = {partition: position.offset for partition, position in group_state(client, group.name).positions.items()}
+    old = _positions(client, group.name)
     names = [visit.text("topic")] if visit.text("topic") else [topic for topic, _ in by_topic(group.detail.partitions)]
     vanished: list[Vanished] = []
     with Coverage(client, () if visit.text("topic") else names, vanished.append):
@@ -177,6 +178,7 @@ def _preview(visit: Visit, client: Client, group: GroupRow) -> Response:
     if not new:
         raise Rejected(f"The group has no offsets{'' if only < 0 else f' in partition {only}'}.")
     offsets = " ".join(f"{partition.topic}:{partition.partition}:{offset}" for partition, offset in new.items())
+    visit.shows([old.get(partition) for partition in new])
     step = steps.resetting_offsets(group.name, new)
     warnings = [] if group.detail.share else reset_warnings(client, group.name, new)
     return visit.render(
@@ -190,6 +192,10 @@ def _preview(visit: Visit, client: Client, group: GroupRow) -> Response:
         vanished=vanished,
         warnings=warnings,
     )
+
+
+def _positions(client: Client, group: str) -> dict[TopicPartition, int]:
+    return {partition: position.offset for partition, position in group_state(client, group).positions.items()}
 
 
 def _check_preview(client: Client, offsets: Mapping[TopicPartition, int], topic_ids: Collection[str]) -> None:

@@ -61,7 +61,7 @@ def compatibility(visit: Visit) -> Response:
         registry.set_level(subject, level)
         return visit.done(f"Set the compatibility of {subject} from {old} to {level}.", url("schema", subject=subject))
 
-    return visit.form("set_compatibility", act, subject=subject, old=old, levels=LEVELS)
+    return visit.form("set_compatibility", act, old, subject=subject, old=old, levels=LEVELS)
 
 
 def delete(visit: Visit) -> Response:
@@ -74,5 +74,5 @@ def delete(visit: Visit) -> Response:
         registry.delete(subject)
         return visit.done(f"Deleted subject {subject}.", url("schemas"))
 
-    step = steps.deleting_schemas(subject, registry.versions(subject))
-    return visit.form("delete_subject", act, step=step, subject=subject)
+    versions = registry.versions(subject)
+    return visit.form("delete_subject", act, versions, step=steps.deleting_schemas(subject, versions), subject=subject)

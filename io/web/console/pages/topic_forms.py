@@ -11,7 +11,7 @@ from odradek.io.base.quantities import setting_value
 from odradek.io.client import TopicPartition
 from odradek.io.client.admin.configs import TOPIC, ConfigEntry, describe_configs
 from odradek.io.client.admin.logs import delete_records
-from odradek.io.client.admin.offsets import LATEST
+from odradek.io.client.admin.offsets import EARLIEST, LATEST, list_offsets
 from odradek.io.client.admin.topics import alter_configs, create_topics, delete_topics, grow_topic
 from odradek.io.client.tasks import sleep
 from odradek.io.tools.destructive import steps
@@ -21,7 +21,8 @@ from odradek.io.tools.topics.retention import shortening
 from odradek.io.web.console.errors import Rejected
 from odradek.io.web.console.pages.topics import confirmed_topic
 from odradek.io.web.console.rendering import url
-from odradek.io.web.console.visit import Visit
+from odradek.io.web.console.visit import OUTDATED, Visit
+from odradek.io.web.console.wording import plural
 
 PARTITIONS_MAX = 100_000
 REPLICAS_MAX = 32_767
@@ -32,6 +33,8 @@ POLICIES = {
 }
 RETENTIONS = ("retention.ms", "local.retention.ms", "retention.bytes")
 DURATIONS = "Use for example 90m, 12h, 3d, 2w or forever."
+COUNT_WAIT_S = 5.0
+"""How long a hung broker can delay each of the two requests that count the messages of a purge."""
 SPREAD_PAUSES_S = (0.02, 0.05, 0.1, 0.3, 0.5, 1.0)
 """The pauses between checks whether a broker shows a change yet. A broker learns of a change a moment after the
 controller has accepted it."""
@@ -82,7 +85,7 @@ def _pair(line: str) -> tuple[str, str]:
 def change(visit: Visit) -> Response:
     """Serve the form that changes one setting of a topic, in two steps. First the broker only validates the value, and
     the visitor reviews it. The visitor's confirmation then applies it, unless the setting has changed since the
-    review."""
+    review, or the change was shown as harmless and no longer is."""
     topic = confirmed_topic(visit)
     old = _setting(visit, topic.name)
     visit.given.setdefault("value", old.value or "")
@@ -94,11 +97,14 @@ def change(visit: Visit) -> Response:
         if confirmed and visit.text("old") != (old.value or ""):
             raise Rejected("The setting was changed after your review. Review it again.", 409)
         with visit.client() as client:
-            alter_configs(client, topic.name, changes, removals, dry=not confirmed)
-            if not confirmed:
-                loss = shortening(client, topic.name, {old.name: value})
-                step = changing_settings(client, TOPIC, topic.name, {old.name: value}, loss)
-                return visit.render("review_setting", topic=topic, old=old, value=value, step=step)
+            alter_configs(client, topic.name, changes, removals, dry=True)
+            loss = shortening(client, topic.name, {old.name: value})
+            step = changing_settings(client, TOPIC, topic.name, {old.name: value}, loss)
+            deletes_nothing_yet = loss is None or loss.records == 0
+            if not visit.shows(step is None, deletes_nothing_yet) or not confirmed:
+                failure = Rejected(OUTDATED, 409) if confirmed else None
+                return visit.render("review_setting", failure=failure, topic=topic, old=old, value=value, step=step)
+            alter_configs(client, topic.name, changes, removals)
         for pause in SPREAD_PAUSES_S:
             if _setting(visit, topic.name) != old:
                 break
@@ -137,7 +143,7 @@ def grow(visit: Visit) -> Response:
 
     with visit.client() as client:
         step = steps.adding_partitions(client, [name])
-    return visit.form("add_partitions", act, step=step, topic=topic)
+    return visit.form("add_partitions", act, step, len(topic.partitions), step=step, topic=topic)
 
 
 def delete(visit: Visit) -> Response:
@@ -153,29 +159,41 @@ def delete(visit: Visit) -> Response:
     with visit.client() as client:
         step = steps.deleting_topics(client, [topic.name])
     row = visit.snapshot().topics.get(topic.name)
-    return visit.form("delete_topic", act, step=step, topic=topic, row=row)
+    return visit.form("delete_topic", act, step, step=step, topic=topic, row=row)
 
 
 def purge(visit: Visit) -> Response:
-    """Serve the form that deletes all records of a topic or of one partition. If that succeeds for only some
-    partitions, it is still logged as a change, and the notice to the visitor says for how many."""
+    """Serve the form that deletes the records of a topic or of one partition, up to the ends that its page has counted.
+    If that succeeds for only some partitions, it is still logged as a change, and the notice says for how many."""
     topic = confirmed_topic(visit)
+    every = [TopicPartition(topic.name, info.number) for info in topic.partitions]
+    starts, ends = (_offsets(visit, every, when) for when in (EARLIEST, LATEST))
+    visit.form_fields["ends"] = " ".join(str(ends.get(partition, "-")) for partition in every)
 
     def act() -> Response:
-        only = visit.number("partition", 0, len(topic.partitions) - 1, -1)
+        only = visit.number("partition", 0, len(every) - 1, -1)
         visit.confirm(topic.name)
-        partitions = [TopicPartition(topic.name, info.number) for info in topic.partitions if only in (-1, info.number)]
+        chosen = [partition for partition in every if only in (-1, partition.partition)]
+        shown = zip(every, (visit.text("ends") or visit.form_fields["ends"]).split(), strict=False)
+        counted = {at: int(end) for at, end in shown if only in (-1, at.partition) and re.fullmatch("[0-9]{1,18}", end)}
         with visit.client() as client:
-            errors = delete_records(client, dict.fromkeys(partitions, LATEST)).errors
-        if len(errors) == len(partitions):
-            raise errors[partitions[0]]
+            errors = list(delete_records(client, counted).errors.values())
+        why = errors[0] if errors else Rejected("Messages that the form could not count are not deleted.", 409)
+        if not (purged := len(counted) - len(errors)):
+            raise why
         notice = f"Purged topic {topic.name}." if only < 0 else f"Purged partition {only} of {topic.name}."
-        if errors:
-            purged = len(partitions) - len(errors)
-            notice = (
-                f"Purged only {purged} of {len(partitions)} partitions of {topic.name}: {next(iter(errors.values()))}"
-            )
+        if purged < len(chosen):
+            notice = f"Purged only {purged} of {len(chosen)} partitions of {topic.name}: {why}"
+        elif newer := sum(max(0, ends.get(at, 0) - end) for at, end in counted.items()):
+            notice += f" It keeps the {plural(newer, 'message')} that arrived after the form was shown."
         return visit.done(notice, url("partitions", topic=topic.name), lambda new: True)
 
-    step = DestructiveStep(f"The messages are deleted from topic {topic.name}. The topic and its settings stay.")
-    return visit.form("purge_topic", act, step=step, topic=topic, row=visit.snapshot().topics.get(topic.name))
+    step = DestructiveStep(f"These messages are deleted from topic {topic.name}. The topic and its settings stay.")
+    count = sum(end - starts.get(partition, end) for partition, end in ends.items())
+    row = visit.snapshot().topics.get(topic.name)
+    return visit.form("purge_topic", act, step=step, topic=topic, count=count, row=row)
+
+
+def _offsets(visit: Visit, partitions: list[TopicPartition], when: int) -> dict[TopicPartition, int]:
+    with visit.client() as client, client.deadline.within(COUNT_WAIT_S):
+        return list_offsets(client, dict.fromkeys(partitions, when)).available("the messages of some partitions")

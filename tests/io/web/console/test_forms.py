@@ -9,8 +9,9 @@ from types import SimpleNamespace
 import pytest
 from confluent_kafka import Producer
 
-from odradek.io.client import Client
+from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.acls import list_acls
+from odradek.io.client.admin.topics import grow_topic
 from odradek.io.registry.service import SchemaRegistry
 from odradek.io.testing import Broker
 from odradek.io.web.console.app import console
@@ -253,3 +254,84 @@ def test_all_forms_read_a_retention_alike(world, typed, status):
     topic(world.client, f"{name}-before", [])
     reviewed = ask(f"{world.url}/change-setting?topic={name}-before&setting=retention.ms", {"value": typed})
     assert (created.status == 400, reviewed.status) == (status == 400, status)
+
+
+def shown_form(page):
+    """The hidden fields of a page, but for the token, which `ask` adds."""
+    fields = re.findall(r'<input type="hidden" name="(\w+)" value="([^"]*)"', page.body.decode())
+    return {name: html.unescape(value) for name, value in fields if name != "token"}
+
+
+@pytest.mark.parametrize("has_moved", [False, True])
+def test_a_reset_is_refused_with_its_form_filled_if_the_group_has_moved_since_the_preview(world, has_moved):
+    name = f"moved-{has_moved}"
+    partition, url = TopicPartition(name, 0), f"{world.url}/reset-offsets?group={name}"
+    topic(world.client, name, map(order, range(80)))
+    world.client.commit(name, {partition: 10})
+    preview = ask(url, {"topic": name, "to": "shift", "at": "1"})
+    world.client.commit(name, {partition: 70 if has_moved else 10})
+
+    done = ask(url, shown_form(preview))
+
+    assert (done.status, world.client.committed_offsets(name)[partition]) == ((409, 70) if has_moved else (303, 11))
+    if has_moved:
+        assert re.search('value="shift" selected.*name="at" value="1"', done.body.decode(), re.DOTALL)
+        assert ask(url, shown_form(ask(url, shown_form(done) | {"to": "shift", "at": "1"}))).status == 303
+        assert world.client.committed_offsets(name) == {partition: 71}
+
+
+def test_a_small_number_is_not_taken_for_a_time(world):
+    topic(world.client, "timed", [order(1)])
+    world.client.commit("timed", {TopicPartition("timed", 0): 1})
+    preview = partial(ask, f"{world.url}/reset-offsets?group=timed")
+
+    assert "around 1970" in preview({"to": "time", "at": "15"}).text
+    assert [preview({"to": "time", "at": at}).status for at in ("-15m", "1700000000", "0")] == [200] * 3
+
+
+def test_a_purge_keeps_the_messages_that_its_form_has_not_counted(world, capsys):
+    topic(world.client, "busy", map(order, range(6)))
+    url = f"{world.url}/purge-topic?topic=busy"
+    form = shown_form(ask(url))
+    write(world.client, "busy", map(order, range(2)))
+
+    assert ask(url, form | {"confirm": "busy"}).status == 303
+
+    assert "2 messages" in ask(f"{world.url}/messages?topic=busy").text
+    assert "It keeps the 2 messages that arrived after" in capsys.readouterr().out
+
+
+OUTDATING = {
+    "delete-subject?subject={}": ({}, lambda world, name: register(world.registry.url, name, STOCK % "long")),
+    "set-compatibility?subject={}": ({"level": "NONE"}, lambda world, name: world.registry.set_level(name, "FULL")),
+    "add-partitions?topic={}": ({"partitions": 9}, lambda world, name: grow_topic(world.client, name, 2)),
+}
+"""By the address of a form: its fields, and a change after which its page is outdated."""
+
+
+@pytest.mark.parametrize("address", OUTDATING)
+def test_an_outdated_form_asks_again_and_then_acts(world, address):
+    name = address.partition("?")[0]
+    fields, outdate = OUTDATING[address]
+    url, fields = f"{world.url}/{address.format(name)}", fields | {"confirm": name}
+    topic(world.client, name)
+    register(world.registry.url, name, STOCK % "int")
+    form = shown_form(ask(url))
+    outdate(world, name)
+
+    refusal = ask(url, form | fields)
+
+    assert (refusal.status, "has changed since this page was shown" in refusal.text) == (409, True)
+    assert ask(url, shown_form(refusal) | fields).status == 303
+
+
+def test_a_setting_that_was_reviewed_as_harmless_is_reviewed_again_if_it_would_now_delete(world):
+    topic(world.client, "late", retention_ms=-1)
+    url = f"{world.url}/change-setting?topic=late&setting=retention.ms"
+    review = ask(url, {"value": "3d"})
+    write(world.client, "late", [record(b"old", ms=1000)])
+
+    again = ask(url, shown_form(review))
+
+    assert (again.status, "deletes about 1 of its 1 record" in again.text) == (409, True)
+    assert ask(url, shown_form(again)).status == 303
