@@ -81,9 +81,11 @@ def _write(path: Path, text: str) -> None:
     """Replace a file atomically, with one that only its owner can access."""
     import tempfile  # noqa: PLC0415 - start-up time
 
-    path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+    from odradek.io.base.syncing import create_folder, publish  # noqa: PLC0415 - start-up time
+
+    create_folder(path.parent, 0o700)
     with tempfile.TemporaryDirectory(dir=path.parent) as private:
         draft = Path(private, "draft")
         draft.touch(mode=0o600)
         draft.write_text(text, "utf-8", "surrogateescape")
-        draft.replace(path)
+        publish(draft, path)

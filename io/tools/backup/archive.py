@@ -5,7 +5,6 @@ Invariant: the manifest is written last, and has the checksum of every file: a b
 
 import hashlib
 import json
-import os
 import re
 from collections.abc import Mapping
 from pathlib import Path
@@ -15,7 +14,7 @@ from typing import Any, NamedTuple
 from odradek.core.records.batch import CODEC_NAMES
 from odradek.io.base.errors import Failed
 from odradek.io.base.paths import exists, is_file
-from odradek.io.base.system_support import UNIX
+from odradek.io.base.syncing import publish, sync_folders
 from odradek.io.client import TopicPartition
 from odradek.io.client.admin.groups import Committed
 from odradek.io.tools.backup.rules import SavedRules, as_rows, of_rows
@@ -195,27 +194,14 @@ def write_manifest(home: Path, manifest: Manifest) -> None:
         if not content[optional]:
             del content[optional]
     draft = home / DRAFT
-    with draft.open("w", encoding="ascii") as file:
-        file.write(json.dumps(content, indent=1))  # `json.dump` has no compiled encoder.
-        file.flush()
-        os.fsync(file.fileno())
-    _sync(*(home / topic.folder for topic in manifest.topics.values()), home)
-    draft.replace(home / MANIFEST)
-    _sync(home, home.resolve().parent)
+    draft.write_text(json.dumps(content, indent=1), "ascii")
+    sync_folders(*(home / topic.folder for topic in manifest.topics.values()), home, home.resolve().parent)
+    publish(draft, home / MANIFEST)
 
 
 def _log_row(log: SavedLog) -> dict[str, Any]:
     entry = log._asdict() | {"parts": [part._asdict() for part in log.parts]}
     return {name: value for name, value in entry.items() if name not in ("parts", "stable_last_batch") or value}
-
-
-def _sync(*directories: Path) -> None:
-    for directory in directories if UNIX else ():
-        descriptor = os.open(directory, os.O_RDONLY)
-        try:
-            os.fsync(descriptor)
-        finally:
-            os.close(descriptor)
 
 
 def read_manifest(home: Path) -> Manifest:

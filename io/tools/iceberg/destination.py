@@ -14,7 +14,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from pyiceberg.catalog import Catalog, load_catalog
+from pyiceberg.catalog import WAREHOUSE_LOCATION, Catalog, MetastoreCatalog, load_catalog
 from pyiceberg.exceptions import (
     BadRequestError,
     CommitFailedException,
@@ -33,6 +33,7 @@ from odradek.io.base.runtime import time
 from odradek.io.tools.iceberg import snapshots
 from odradek.io.tools.iceberg.columns import Columns
 from odradek.io.tools.iceberg.data_files import upload
+from odradek.io.tools.iceberg.local_files import sync_if_local
 from odradek.io.tools.sql.database import Outage
 from odradek.io.tools.sql.last_records import LastRecord
 from odradek.io.tools.values.decoders import Decoders
@@ -101,11 +102,15 @@ class Destination:
         self._last_rows: tuple[int | None, dict[int, LastRecord] | None] = None, {}
         self._warn = warn
         with _explained(f"the table {name} cannot be opened"):
+            # For a REST catalog the warehouse may be a mere name, and the server writes the first metadata file.
+            if isinstance(catalog, MetastoreCatalog) and (warehouse := catalog.properties.get(WAREHOUSE_LOCATION)):
+                sync_if_local(catalog, warehouse)
             try:
                 self._table = self._load_or_create()
             except Exception:  # Another export may have created the namespace or the table at the same moment.
                 self._table = self._load_or_create()
-        self._check()
+            sync_if_local(catalog, self._table.location())
+        self.refresh()
 
     def refresh(self) -> None:
         """Read the table's newest state."""

@@ -30,6 +30,7 @@ from odradek.core.security.sasl.scram import ITERATIONS_MIN, SCRAMS
 from odradek.core.types import NodeId
 from odradek.io.base.errors import Failed
 from odradek.io.base.paths import exists, is_dir
+from odradek.io.base.syncing import sync_folders
 from odradek.io.base.system import system
 from odradek.io.broker.storage.datadir import DataDir, Unusable
 from odradek.io.client.admin.users import upsertion
@@ -165,6 +166,7 @@ def _new_folder(path: Path) -> Iterator[Path]:
         draft.mkdir(mode=0o700)
         yield draft
         draft.rename(path)  # This fails if another command has meanwhile put something there.
+    sync_folders(path.parent)
 
 
 def _write(folder: Path, files: Mapping[str, str]) -> None:
@@ -175,3 +177,4 @@ def _write(folder: Path, files: Mapping[str, str]) -> None:
             file.write(text.encode())
             file.flush()
             system.sync_file(file.fileno())
+    sync_folders(folder, folder.parent)

@@ -22,6 +22,7 @@ from odradek.core.types import Buffer, FileName, NodeId, Now
 from odradek.io.base.file_calls import file_calls, lock, patiently
 from odradek.io.base.paths import exists
 from odradek.io.base.properties import parse
+from odradek.io.base.syncing import sync_folders
 from odradek.io.base.system import page_cache_id, system
 from odradek.io.base.system_support import UNIX
 from odradek.io.broker.storage.datadir import LOCK, MARKER, DataDir, Unusable, read_identity
@@ -172,9 +173,4 @@ class DurableFiles(WritableDisk):
         return path
 
     def _sync_folders(self, path: Path) -> None:
-        for folder in path.relative_to(self.root).parents:
-            descriptor = file_calls.open(str(self.root / folder), os.O_RDONLY | file_calls.O_DIRECTORY)
-            try:
-                system.sync_directory(descriptor)
-            finally:
-                os.close(descriptor)
+        sync_folders(*(self.root / folder for folder in path.relative_to(self.root).parents))

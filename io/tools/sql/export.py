@@ -23,6 +23,7 @@ from arro3.core import RecordBatch, Table
 from odradek.core.records.read import Record
 from odradek.io.base.errors import Failed
 from odradek.io.base.paths import exists
+from odradek.io.base.syncing import create_folder, publish
 from odradek.io.base.system_support import UNIX
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.columns import RecordColumns
@@ -109,7 +110,7 @@ class Export:
         """Export the available records, and yield each file that is written. With `interval_s`, repeat this at that
         interval. Raises `Failed`, `ClientError` and `OSError`."""
         self._client.topics([self._topic])
-        self._home.mkdir(parents=True, exist_ok=True)
+        create_folder(self._home)
         with interruptible(), _locked(self._home), closing(connect()) as database:
             self._client.forget()
             self._check_source(partial(self._has_last_records, Positions(self._client, database, self._home)))
@@ -356,12 +357,7 @@ class Export:
     def _publish(self, name: str) -> None:
         """Sync the unfinished file, and rename it durably to `name`. A later file must not reach the disk before this
         one, because the gap would never be filled."""
-        with (self._home / UNFINISHED).open("rb+") as file:
-            os.fsync(file.fileno())
-        (self._home / UNFINISHED).replace(self._home / name)
-        if UNIX:
-            with _opened(self._home) as directory:
-                os.fsync(directory)
+        publish(self._home / UNFINISHED, self._home / name)
 
 
 def _resolution(table: TopicTable) -> str | None:
@@ -414,15 +410,6 @@ def _read_again(
 
 
 @contextmanager
-def _opened(home: Path) -> Iterator[int]:
-    directory = os.open(home, os.O_RDONLY)
-    try:
-        yield directory
-    finally:
-        os.close(directory)
-
-
-@contextmanager
 def _locked(home: Path) -> Iterator[None]:
     """Lock the directory against other exports, except on Windows, which has no such lock."""
     if not UNIX:
@@ -430,9 +417,12 @@ def _locked(home: Path) -> Iterator[None]:
         return
     import fcntl  # noqa: PLC0415
 
-    with _opened(home) as directory:
+    directory = os.open(home, os.O_RDONLY)
+    try:
         try:
             fcntl.flock(directory, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
             raise Failed(f"another export is writing into {home}") from None
         yield
+    finally:
+        os.close(directory)

@@ -1,13 +1,16 @@
 """Each record enters an Iceberg table once, whatever happens to the export, the catalog and the topic."""
 
 import json
+import os
 import subprocess
 import sys
 from contextlib import ExitStack, closing
+from pathlib import Path
 
 import pytest
 
 from odradek.io.base.errors import Failed
+from odradek.io.base.system import system
 from odradek.io.client.admin.topics import delete_topics, grow_topic
 from odradek.io.web import extras
 from tests.bench.iceberg import metadata_growth
@@ -312,3 +315,30 @@ def test_metadata_grows_no_faster_than_the_number_of_files(lake):
     assert (early["data_files"], late["data_files"]) == (15, 25)
     assert late["metadata_bytes"] - early["metadata_bytes"] < 10 * 1000
     assert late["metadata_files"] <= early["metadata_files"] + 2
+
+
+def test_every_local_file_and_its_folder_are_synced_before_the_catalog_names_it(lake, monkeypatch):
+    from sqlalchemy import event  # noqa: PLC0415
+
+    synced, unsynced = set(), []
+    for call in ("sync_file", "sync_directory"):
+        monkeypatch.setattr(system, call, lambda descriptor: synced.add(os.fstat(descriptor).st_ino))
+    warehouse = Path(lake.properties["warehouse"].removeprefix("file://"))
+
+    @event.listens_for(lake.catalog.engine, "commit")
+    def look(connection):
+        unsynced.extend(path for path in warehouse.rglob("*") if path.stat().st_ino not in synced)
+
+    lake.write({"id": 1})
+
+    assert lake.export() == [1]
+    assert {path.suffix for path in warehouse.rglob("*.*")} == {".parquet", ".avro", ".json"}
+    assert unsynced == []
+
+
+def test_a_warehouse_in_an_object_store_keeps_its_own_access_to_files(lake):
+    from odradek.io.tools.iceberg.local_files import sync_if_local  # noqa: PLC0415
+
+    sync_if_local(lake.catalog, "s3://lake/warehouse")
+
+    assert "py-io-impl" not in lake.catalog.properties
