@@ -68,11 +68,11 @@ class _Totals:
     def consequences(self, overwrite: bool) -> Iterator[str]:
         """A sentence for each kind of conflict with a compacted target."""
         for conflict, count in self.conflicts.items():
-            condition = "with --overwrite, " if conflict.holds_back and not overwrite else ""
+            condition = "" if overwrite else "with --overwrite, "
             yield f"{condition}{plural(count, 'record')} would {conflict.consequence}: {conflict.finding}"
 
     def destructive_step(self, overwrite: bool) -> DestructiveStep | None:
-        count = sum(count for conflict, count in self.conflicts.items() if overwrite or not conflict.holds_back)
+        count = self.conflicts.total() if overwrite else 0
         what = f"This sends {plural(count, 'record')} that can replace the latest value of a key in a compacted topic."
         return DestructiveStep(what) if count else None
 

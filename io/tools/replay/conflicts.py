@@ -28,14 +28,12 @@ CLOCK_SKEW_MS = 60_000
 
 
 class Conflict(NamedTuple):
-    """A reason not to send a record into a compacted topic."""
+    """A reason not to send a record into a topic that is or may be compacted, unless the user chooses to overwrite."""
 
     finding: str
     """What was seen in the target."""
     consequence: str
     """What the record does if it is sent nevertheless. It completes the sentence "The record would …"."""
-    holds_back: bool = True
-    """Whether the record is sent only if the user chooses to overwrite. Otherwise the conflict is a warning."""
 
 
 REPLACES = "replace a newer value for good"
@@ -50,15 +48,10 @@ UNDECIDED = Conflict("a newer record for its key waits for an open transaction i
 UNREADABLE = Conflict("the target is compacted, and this user may not read it to look for newer values", MAY_REPLACE)
 TOO_SLOW = Conflict("the target is compacted, and could not be read in time to look for newer values", MAY_REPLACE)
 UNKNOWN_POLICY = Conflict(
-    "the target may be compacted and have a newer value: this user may not read its settings",
+    "the target has changed for its key, and this user needs DESCRIBE_CONFIGS to see whether it is compacted",
     MAY_REPLACE,
-    holds_back=False,  # A replay needs no DESCRIBE_CONFIGS, and in an ordinary topic a newer value is no obstacle.
 )
-NOT_CHECKED = Conflict(
-    "this user may read neither the target nor its settings, so a compacted target was not ruled out",
-    MAY_REPLACE,
-    holds_back=False,  # The right to write has always been enough for a replay, and nothing speaks against this one.
-)
+NOT_CHECKED = Conflict("this user may read neither the target nor its settings, and it may be compacted", MAY_REPLACE)
 
 
 class Candidate(NamedTuple):

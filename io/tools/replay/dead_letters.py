@@ -142,8 +142,7 @@ class Replay:
                 if index % REFRESH_LETTERS == 0:
                     self._check.refresh()
                 if candidate is not None and (conflict := self._check.conflict_of(candidate)):
-                    is_held_back = conflict.holds_back and not self._overwrite
-                    yield letter._replace(conflict=conflict, obstacle=conflict.finding if is_held_back else "")
+                    yield letter._replace(conflict=conflict, obstacle="" if self._overwrite else conflict.finding)
                 elif not letter.obstacle and letter.record.key is None and self._check.is_compacted(letter.target):
                     yield letter._replace(obstacle="it has no key, and the target is compacted")
                 else:

@@ -4,16 +4,15 @@ from random import Random
 
 import pytest
 
-from odradek.core.config.access import STANDARD_AUTHORIZER
-from odradek.io.client import Client, TopicPartition
+from odradek.io.client import TopicPartition
 from odradek.io.client.fetcher import Fetcher
 from odradek.io.client.producer import Producer
-from odradek.io.testing import Broker
 from odradek.io.tools.replay import conflicts as replay_conflicts
 from odradek.io.tools.replay import dead_letters
 from odradek.io.tools.replay.dead_letters import Replay
 from tests.io.cli.test_replay import named
 from tests.io.web.console.console_scene import record, topic, write
+from tests.support.tool_lab import ToolLab
 
 
 def letter(source, offset, key, value, partition=0):
@@ -147,38 +146,29 @@ def test_a_target_that_is_not_read_in_time_is_not_called_safe(client, name):
     assert found.obstacle == replay_conflicts.TOO_SLOW.finding
 
 
-def test_a_user_with_one_of_the_rights_to_check_is_held_back_only_from_a_target_that_is_known_to_be_compacted(
-    odradek, monkeypatch
-):
-    settings = {"authorizer.class.name": STANDARD_AUTHORIZER, "allow.everyone.if.no.acl.found": "true"}
-    with Broker(config=settings) as broker, Client(broker.bootstrap_servers) as client:
-        monkeypatch.setenv("ODRADEK_BROKERS", broker.bootstrap_servers)
-        found = {}
-        for right in ("read", "describe-configs"):
-            table(client, right, [(b"ann", b"old"), (b"bob", b"current"), (b"ann", b"new")], range(2))
-            grant = ("acl", "add", "--allow-principal", "User:ANONYMOUS", "--topic", right)
-            odradek.ok(*grant, "--operation", "write", "--operation", right)
-            found[right] = actions(odradek, right)
+@pytest.mark.parametrize(
+    ("rights", "policy", "conflicts"),
+    [
+        (["READ"], "compact", [replay_conflicts.UNKNOWN_POLICY, None]),
+        (["DESCRIBE_CONFIGS"], "compact", [replay_conflicts.UNREADABLE] * 2),
+        ([], "compact", [replay_conflicts.NOT_CHECKED] * 2),
+        (["DESCRIBE_CONFIGS"], "delete", [None, None]),
+    ],
+)
+def test_a_letter_is_held_back_unless_the_user_can_see_that_it_is_harmless(monkeypatch, rights, policy, conflicts):
+    lab = ToolLab(monkeypatch, 1, users=["shop"])
+    history = [(b"ann", b"old"), (b"bob", b"current"), (b"ann", b"new")]
+    lab.ok(f"topic create prices -c cleanup.policy={policy}")
+    for key, value in history:
+        lab.produce("prices", 0, value, key=key)
+    topic(lab.admin, "dlq", [letter("prices", at, *history[at])._replace(timestamp=lab.now_ms) for at in range(2)])
+    lab.allow("shop", "READ TOPIC dlq", *(f"{right} TOPIC prices" for right in ("WRITE", *rights)))
 
-    assert found == {
-        "read": [f"send, and {replay_conflicts.UNKNOWN_POLICY.consequence}", "send"],
-        "describe-configs": [f"skip: {replay_conflicts.UNREADABLE.finding}"] * 2,
-    }
+    done = lab.run("topic replay dlq --execute --json", "shop")
 
-
-def test_a_user_who_may_only_write_to_the_target_is_warned_and_sends_as_in_earlier_releases(odradek, monkeypatch):
-    settings = {"authorizer.class.name": STANDARD_AUTHORIZER, "allow.everyone.if.no.acl.found": "true"}
-    with Broker(config=settings) as broker, Client(broker.bootstrap_servers) as client:
-        monkeypatch.setenv("ODRADEK_BROKERS", broker.bootstrap_servers)
-        topic(client, "plain", [record(b"old", b"ann"), record(b"new", b"ann")])
-        topic(client, "plain-dlq", [letter("plain", 0, b"ann", b"old")])
-        odradek.ok("acl", "add", "--allow-principal", "User:ANONYMOUS", "--topic", "plain", "--operation", "write")
-
-        messages = odradek.ok("topic", "replay", "plain-dlq", "--execute").err
-
-    assert replay_conflicts.NOT_CHECKED.finding in messages
-    assert "--overwrite" not in messages
-    assert "Sent 1 record." in messages
+    assert [row["action"] for row in done.objects] == [f"skip: {c.finding}" if c else "send" for c in conflicts]
+    assert (done.code, len(lab.ok("consume prices -e").lines)) == ((1, 3) if any(conflicts) else (0, 5))
+    assert "Sent 2 records." in lab.ok("topic replay dlq --execute --overwrite", "shop").err
 
 
 def test_of_two_letters_without_a_source_the_younger_one_remains(odradek, client, name):

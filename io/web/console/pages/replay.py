@@ -81,7 +81,7 @@ def _send(visit: Visit, topic: Topic) -> Response:
                 sending = Sending(int(time() * 1000), letter.target)
                 visit.backend.replayed.add(topic, (letter.partition, letter.offset), sending)
     targets = ", ".join(dict.fromkeys(letter.target for letter in letters))
-    overwritten = sum(letter.conflict is not None and letter.conflict.holds_back for letter in letters)
+    overwritten = sum(letter.conflict is not None for letter in letters)
     remark = f" {overwritten} of them overwrote keys of a compacted topic." if overwritten and not failure else ""
     return visit.done(f"{outcome} from {topic.name} to {targets}.{remark}{failure}", url("messages", topic=topic.name))
 
