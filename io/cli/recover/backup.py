@@ -78,12 +78,12 @@ def backup(argv: list[str]) -> int:
 
 
 def _add_schemas(args: argparse.Namespace, connected: Client, manifest: Manifest, errors: list[str]) -> Manifest:
-    samples = {name: scan_files(args.home, name, topic, is_sample=True) for name, topic in manifest.topics.items()}
-    if not any(any(sample.schemas()) for sample in samples.values()):
+    scans = {name: scan_files(args.home, name, topic) for name, topic in manifest.topics.items()}
+    if not any(any(scan.schemas()) for scan in scans.values()):
         return manifest
     from odradek.io.cli.recover.saved_schemas import with_schemas  # noqa: PLC0415 - start-up time
 
-    return with_schemas(args, connected, manifest, samples, errors)
+    return with_schemas(args, connected, manifest, scans, errors)
 
 
 def topic_option(parser: Parser) -> None:

@@ -20,7 +20,6 @@ from odradek.io.cli.shared.registry_options import registry_client
 from odradek.io.client import Client
 from odradek.io.tools.backup.archive import Manifest
 from odradek.io.tools.backup.restore import check_files
-from odradek.io.tools.backup.schema_scan import scan_files
 from odradek.io.tools.destructive.steps import listed
 from odradek.io.tools.values.schema_ids import NamedSchema, TopicScan
 from odradek.io.web.registry.needs import Catalog, Needs, compared, needs_of
@@ -47,28 +46,24 @@ def ids_in_words(unknown: Iterable[tuple[str, NamedSchema]]) -> str:
 
 
 def with_schemas(
-    args: argparse.Namespace, client: Client, manifest: Manifest, samples: Mapping[str, TopicScan], errors: list[str]
+    args: argparse.Namespace, client: Client, manifest: Manifest, scans: Mapping[str, TopicScan], errors: list[str]
 ) -> Manifest:
     """Add to a new backup the schemas of its records, or a sentence about those that are missing. That is also added to
-    `errors` if the command's registry has failed. Only a topic whose sample has a schema is read in full."""
-    source, has_failed = Catalog(), False
-    why = "no registry is known: name it with --registry"
+    `errors`, unless the whole registry was read: the ids that it lacks may be binary data that only looks like them."""
+    source, is_whole = Catalog(), False
+    why = "no registry is known"
     try:
         store = store_of(args, client)
         source = store.catalog
         if isinstance(store, ApiStore) or store.exists:
-            why = f"{store.name} does not show them to this user: name their registry with --registry"
+            is_whole = not (isinstance(store, ApiStore) and store.hides_subjects)
+            why = f"{store.name} does not {'have them' if is_whole else 'show them to this user'}"
     except UNAVAILABLE as error:
-        has_failed = bool(args.registry)
-        why = str(error) if has_failed else f"{error}: name the registry with --registry"
-    scans = {
-        name: scan_files(args.home, name, manifest.topics[name], is_sample=False)
-        for name, sample in samples.items()
-        if any(needs_of({name: sample}, source))
-    }
+        why = str(error)
     needs = needs_of(scans, source)
-    omitted = [f"schemas were not saved ({ids_in_words(needs.unknown)}): {why}"] if needs.unknown else []
-    if has_failed:
+    advice = "Name their registry with --registry, or pass --no-schemas"
+    omitted = [f"schemas were not saved ({ids_in_words(needs.unknown)}): {why}. {advice}"] if needs.unknown else []
+    if not is_whole:
         errors += omitted
     schemas = tuple(stored.fields() for stored in needs.versions)
     return manifest._replace(schemas=schemas, omitted=(*manifest.omitted, *omitted))

@@ -36,6 +36,7 @@ class ApiStore:
         self._registry = registry
         self.name = f"the registry at {registry.url}"
         self.catalog = catalog_of_documents(all_versions(registry, deleted=True).values())
+        self.hides_subjects = registry.hides_subjects
 
     def add(self, versions: Sequence[Stored]) -> None:
         for subject in dict.fromkeys(stored.subject for stored in versions):

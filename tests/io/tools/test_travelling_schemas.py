@@ -18,8 +18,9 @@ from odradek.io.web.registry.client import RegistryClient
 from odradek.io.web.registry.needs import Catalog, needs_of
 from odradek.io.web.registry.source import AVRO, Reference, Source
 from odradek.io.web.registry.stores import catalog_of_documents
-from tests.io.web.console.console_scene import record, topic
+from tests.io.web.console.console_scene import record, topic, write
 from tests.support.mirroring import MirrorProcess
+from tests.support.tool_lab import ToolLab
 from tests.support.waiting import wait_until
 
 MONEY = '{"type":"record","name":"Money","fields":[{"name":"currency","type":"string"}]}'
@@ -112,10 +113,10 @@ def test_an_old_backup_has_its_schemas_in_the_registrys_topic(odradek, old, stac
     assert "schema" not in odradek.ok("restore", tmp_path / "saved", "--resume", *chosen, *new.b).err
 
 
-def test_records_are_saved_without_a_registry_and_numbers_cause_no_warning(odradek, old, stack, tmp_path):
+def test_binary_data_that_looks_like_an_id_fails_no_backup(odradek, old, stack, tmp_path):
     side = start(stack, with_registry=False)
-    topic(side.client, "payments", [record(framed(3))])
-    assert "id 3 in topic payments" in odradek.ok("backup", tmp_path / "saved", *side.b).err
+    topic(old.client, "frames", [record(framed(4000))])
+    assert "id 4000 in topic frames" in odradek.ok("backup", tmp_path / "saved", "--topic", "frames", *old.both).err
 
     counts = odradek.ok("backup", tmp_path / "counts", "--topic", "counts", *old.both)
     assert "schema" not in counts.err + counts.out + odradek.ok("restore", tmp_path / "counts", *side.b).err
@@ -162,6 +163,29 @@ def test_a_guid_in_a_header_and_a_short_value_name_their_schemas():
     header = (b"__value_schema_id", b"\1" + stored.content.digest())
     for scans in (scan_of([b"\x06EUR"], (header,)), scan_of([framed(1, b"\x04ab")])):
         assert needs_of(scans, source).versions == [stored]
+
+
+def test_a_backup_finds_the_schema_of_one_record_amid_a_long_topic(odradek, old, tmp_path):
+    topic(old.client, "mixed", retention_ms=-1)
+    for value in (b"x" * 2 * SAMPLE_BYTES, framed(3), b"plain"):
+        write(old.client, "mixed", [record(value)])
+
+    saved = odradek.ok("backup", tmp_path / "saved", "--topic", "mixed", "--json", *old.b)
+
+    assert saved.objects[0]["schemas"] == 2
+
+
+@pytest.mark.parametrize(
+    ("value", "option", "code"), [(framed(3), "", 1), (framed(3), "--no-schemas", 0), (b"a", "", 0)]
+)
+def test_a_backup_fails_if_its_records_need_a_registry_and_none_is_known(monkeypatch, tmp_path, value, option, code):
+    lab = ToolLab(monkeypatch, 1)
+    lab.ok("topic create payments")
+    lab.produce("payments", 0, value)
+
+    done = lab.run(f"backup {tmp_path}/saved {option}")
+
+    assert (done.code, "id 3 in topic payments" in done.err) == (code, bool(code))
 
 
 def test_a_sample_goes_on_through_a_long_topic():
