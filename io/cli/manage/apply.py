@@ -112,12 +112,12 @@ def _export(args: argparse.Namespace) -> int:
             record_hidden_subjects(registry, Declared(), state)
         inherited = inherited_from_files(state)
     document, left_out = document_of(state.declared)
-    warnings = [*(f"Missing from this export: {subject}." for subject in state.skipped), *left_out]
+    warnings = [f"Missing from this export: {subject}." for subject in state.skipped]
     lacking = f"Missing from this export: what is inherited from the brokers' files, {', '.join(inherited)}."
     if args.output == "json":
         put(row_line(document))
     else:
-        comments = [*(f"Missing from this export: {subject}." for subject in state.gaps), *warnings]
+        comments = [*(f"Missing from this export: {subject}." for subject in state.gaps), *warnings, *left_out]
         comments += [f"Incomplete: {part}." for part in missing.noted()]
         if inherited:
             comments.append(lacking)
@@ -128,7 +128,7 @@ def _export(args: argparse.Namespace) -> int:
     if any(args.output == "json" or can_delete_records(setting.partition("=")[0]) for setting in inherited):
         warnings.append(lacking)
     warn(warnings)
-    return show_errors(f"the export lacks {subject}: {error}" for subject, error in state.gaps.items())
+    return show_errors([*(f"the export lacks {subject}: {error}" for subject, error in state.gaps.items()), *left_out])
 
 
 def _apply(args: argparse.Namespace) -> int:

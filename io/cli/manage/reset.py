@@ -16,6 +16,7 @@ from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.listings import output_option, show_rows, show_vanished
 from odradek.io.cli.shared.places import FORM, partitions_named
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, warn, with_connection
+from odradek.io.client import TopicPartition
 from odradek.io.tools.causes.pending import reset_warnings
 from odradek.io.tools.destructive import steps
 from odradek.io.tools.formats.moments import AT, END, START, TIME, BadMoment, Moment, moment
@@ -33,6 +34,8 @@ EXAMPLES = (
     f"TIME: {TIME_FORMS}."
 )
 
+Offsets = dict[TopicPartition, int]
+
 
 def reset_offsets(argv: list[str]) -> int:
     """Run `odradek group reset-offsets`, which shows a group's new offsets, and commits them with `--execute`."""
@@ -49,10 +52,11 @@ def reset_offsets(argv: list[str]) -> int:
         if not partitions:
             raise Failed(f"group {args.group} has no committed offsets: name topics with --topic")
         offsets, warnings = new_offsets(connected, target, partitions, committed)
-        warn(warnings)
-        warn(map(with_connection, [] if group.share else reset_warnings(connected, args.group, offsets)))
+        pending = [] if group.share else reset_warnings(connected, args.group, offsets)
         if args.execute:
+            _refuse_harm(target, committed, offsets, pending)
             offsets = group.move(connected, offsets)
+        warn([*warnings, *map(with_connection, pending)])
         if offsets:
             announce(connected, steps.resetting_offsets(args.group, offsets), preview=not args.execute)
     rows = [(args.group, *partition, offset, committed.get(partition)) for partition, offset in offsets.items()]
@@ -61,6 +65,16 @@ def reset_offsets(argv: list[str]) -> int:
         sys.stdout.flush()
         print("Nothing was changed: add --execute to set the offsets.", file=sys.stderr)
     return 0
+
+
+def _refuse_harm(target: Moment, old: Offsets, new: Offsets, pending: list[str]) -> None:
+    """Raise `Failed` where Kafka's tool would only warn. `pending` says which open transaction holds offsets."""
+    for partition, offset in new.items():
+        if target.kind == AT and offset != target.number:  # A time without its @ would skip every record.
+            nearest = "latest" if offset < target.number else "earliest"
+            raise Failed(f"nothing was changed: {partition} has no offset {target.number}; --to {nearest} is {offset}")
+        if pending and offset > old.get(partition, offset):
+            raise Failed(f"nothing was changed: {pending[0]}")
 
 
 def _target(args: argparse.Namespace) -> Moment:

@@ -204,9 +204,12 @@ def _objections_with_imports(
             reasons.append(str(error))
         return True
 
+    def refuse(unchecked: list[str]) -> None:
+        raise Failed(unchecked[0])
+
     given = [f"{name}={target}:{'latest' if number < 0 else number}" for name, target, number in args.reference]
     schema = DeclaredSchema(args.file, subject, text=file.source.text, type=file.source.kind, references=given)
-    planner = SchemaPlanner(client, entries_of(schema, file), judge, warn)
+    planner = SchemaPlanner(client, entries_of(schema, file), judge, refuse)
     for entry in planner.schemas:
         planner.plan(entry)
     return reasons

@@ -98,6 +98,8 @@ def _into_directory(chosen: argparse.Namespace) -> bool:
         for path, records, warnings in job.run((chosen.interval or DIRECTORY_INTERVAL_S) if chosen.follow else None):
             show_result(chosen.output, f"{path}: {_counted(records)}", file=str(path), records=records)
             warn(map(shown, warnings))
+    if job.unreadable:
+        raise Failed(f"the records of {job.unreadable[0]} are missing: restore that file, or use a new directory")
     return job.has_gaps
 
 

@@ -20,6 +20,7 @@ from odradek.io.base.errors import Failed
 from odradek.io.base.text import shown
 from odradek.io.cli.records.decoder_options import DECODERS_HELP, STRICT_HELP, chosen_schemas, format_name
 from odradek.io.cli.records.sql_csv import copied_formulas
+from odradek.io.cli.shared.listings import show_errors
 from odradek.io.cli.shared.record_options import add_import_option
 from odradek.io.cli.shared.registry_options import add_registry_options
 from odradek.io.cli.shared.tables import table
@@ -89,13 +90,9 @@ def sql(argv: list[str]) -> int:
                 from odradek.io.cli.records.sql_prompt import converse  # noqa: PLC0415
 
                 converse(session, lambda typed: _show(session, typed, chosen.output))
-            else:
-                _show(
-                    session,
-                    text_of(sys.stdin.buffer.read(), "standard input") if chosen.text is None else chosen.text,
-                    chosen.output,
-                )
-    return 0
+                return 0
+            text = text_of(sys.stdin.buffer.read(), "standard input") if chosen.text is None else chosen.text
+            return _show(session, text, chosen.output)
 
 
 def load(command: str, module: str) -> None:
@@ -136,9 +133,10 @@ def chosen_decoder(chosen: argparse.Namespace, files: Sequence[str]) -> RecordDe
     return record_decoder(decoder)
 
 
-def _show(session: Session, text: str, output: str) -> None:
+def _show(session: Session, text: str, output: str) -> int:
     """Run the SQL statements in `text`, and print their results in the format `output`. A table is aligned page by
-    page, so that a long result can be streamed."""
+    page, so that a long result can be streamed. Returns the exit code, which is 1 if a result may be wrong."""
+    exit_code = 0
     for statement in session.statements(text):
         csv = CsvRows()
         for number, (columns, cells) in enumerate(session.run(statement, as_json=output == "json")):
@@ -155,6 +153,8 @@ def _show(session: Session, text: str, output: str) -> None:
                 lines = table([shown(name) for name in columns], cells)
                 put(lines.partition("\n")[2] if number else lines)
         warn(map(shown, [*session.warnings(), *csv.warnings(), *copied_formulas(statement.query)]))
+        exit_code |= show_errors(map(shown, session.losses()))
+    return exit_code
 
 
 def _distinct(columns: list[str]) -> list[str]:

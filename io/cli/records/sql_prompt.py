@@ -21,7 +21,7 @@ from odradek.io.tools.values.shapes import META, identifier
 WORD = re.compile(r'"[^"\s]*|\w+')
 
 
-def converse(session: Session, show: Callable[[str], None]) -> None:
+def converse(session: Session, show: Callable[[str], object]) -> None:
     """Run the interactive prompt: read statements and pass each to `show`, until the input ends."""
     rows = session.database.execute("select keyword_name, keyword_category from duckdb_keywords()").fetchall()
     reserved = [word for word, category in rows if category == "reserved"]

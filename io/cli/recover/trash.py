@@ -142,11 +142,13 @@ def restore(argv: list[str]) -> int:
             raise
         rows = [_restored_row(name, partition) for partition in partitions]
         show_rows(args.output, "TOPIC PARTITION NODE FIRST-OFFSET LAST-OFFSET GAP", rows)
-        if args.execute and item.is_topic:
-            warn(trash.abort_orphaned_transactions(connected, name, partitions))
+        errors = (
+            trash.abort_orphaned_transactions(connected, name, partitions) if args.execute and item.is_topic else []
+        )
     _conclude(args.output, args.execute, f"Restored topic {name}.")
-    gaps = sum(bool(partition.gap) for partition in partitions)
-    return show_errors([f"{gaps} of {len(partitions)} partitions have a gap"] if gaps else [])
+    if gaps := sum(bool(partition.gap) for partition in partitions):
+        errors.append(f"{gaps} of {len(partitions)} partitions have a gap")
+    return show_errors(errors)
 
 
 def _topic_to_restore(items: list[trash.Item], name: str) -> trash.Item:

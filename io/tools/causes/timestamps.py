@@ -3,7 +3,7 @@
 Invariant: a partition that cannot be read is left out, and nothing is retried.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 
 from odradek.core.wire.offsets import ListOffsetsRequest
 from odradek.io.client import Client, TopicPartition
@@ -40,11 +40,15 @@ def partitions_in_seconds(client: Client, partitions: Iterable[TopicPartition]) 
     return [partition for partition, (_, timestamp) in newest.items() if 0 <= timestamp < SECONDS_BELOW]
 
 
-def future_timestamps(client: Client, partitions: Iterable[TopicPartition], now_ms: int) -> list[Observation]:
-    """Say if a deletion by age stops at a future timestamp in these partitions. Raises no `ClientError`."""
+def future_timestamps(
+    client: Client, partitions: Iterable[TopicPartition], now_ms: int, stops: Mapping[TopicPartition, int] | None = None
+) -> list[Observation]:
+    """Say if a deletion by age stops at a future timestamp in these partitions: at any time, or at its offsets `stops`.
+    Raises no `ClientError`."""
     found: Found = {}
     with briefly(client, min(LOOKUP_S, client.deadline.left_s / 4)):
         found = future_records(client, partitions, now_ms)
+    found = {partition: record for partition, record in found.items() if stops is None or stops[partition] == record[0]}
     return [sentences.future_timestamp(found, now_ms)] if found else []
 
 

@@ -28,11 +28,12 @@ from odradek.io.client.errors import ClientError
 from odradek.io.tools.sql.blobs import BYTES, Blobs
 from odradek.io.tools.sql.cells import cell, valid_json
 from odradek.io.tools.sql.database import QueryError, connect, interruptible
-from odradek.io.tools.sql.documents import RecordDecoder
+from odradek.io.tools.sql.documents import TYPED_DECODERS, RecordDecoder
 from odradek.io.tools.sql.narrowing import FUNCTIONS, Call, Wanted, Window, wanted
 from odradek.io.tools.sql.scan import Spans, await_transactions, chunks, narrowed, open_transaction_warning, spans_of
 from odradek.io.tools.sql.table import SCHEMA, Mask, Problems, TopicTable, changed_fields
 from odradek.io.tools.values.decoders import Decoders
+from odradek.io.tools.values.losses import NOT_DECODED
 from odradek.io.tools.values.model import parse_json
 from odradek.io.tools.values.names import checked_name
 from odradek.io.tools.values.shapes import (
@@ -135,9 +136,24 @@ class TopicStream:
     def is_stale(self) -> bool:
         return bool(self.changed_fields()) or self.watched != self.table.watched
 
+    def losses(self) -> list[str]:
+        """The sentences about records whose fields the result lacks: they did not decode, or did not fit the view."""
+        if self.changed_fields():
+            return self.problems.sentences()
+        # `_key` and `_value` show what did not decode, unless a decoder has given them a type of number.
+        typed = [
+            name
+            for name, kind in zip(("_key", "_value"), self.table.reader.decoders, strict=True)
+            if kind in TYPED_DECODERS
+        ]
+        return (
+            self.problems.sentences(NOT_DECODED) if any(map(self.problems.uses, [*self.table.fields, *typed])) else []
+        )
+
     def warnings(self) -> list[str]:
-        warnings = self.problems.sentences()
-        if (changed := self.changed_fields()) and not warnings:
+        losses = self.losses()
+        warnings = [sentence for sentence in self.problems.sentences() if sentence not in losses]
+        if (changed := self.changed_fields()) and not self.problems.sentences():
             names = ", ".join(changed[:10])
             warnings.append(
                 f"the sample of {self.table.topic} did not show the types of {names}: use a larger --sample"
@@ -172,7 +188,7 @@ class TopicStream:
 
     def _batches(self, problems: Problems) -> Iterator[RecordBatch]:
         session = self._session
-        source = chunks(session.client, self.spans, session.not_read)
+        source = chunks(session.client, self.spans, session.note_gap)
         try:
             coming = session.reader.submit(next, source, None)
             while (chunk := coming.result()) is not None:
@@ -219,6 +235,7 @@ class Session:
         self.lock = threading.Lock()
         self.reader = ThreadPoolExecutor(1)
         self.notes: list[str] = []
+        self._gaps: list[str] = []
         self.failure: BaseException | None = None
         self.records_read = 0
         self.fields_seen: dict[str, list[str]] = {}
@@ -264,6 +281,12 @@ class Session:
             raise QueryError(warning)
         self.notes.append(warning)
 
+    def note_gap(self, sentence: str) -> None:
+        """Report records that were deleted before the statement could read them."""
+        if self.strict:
+            raise QueryError(sentence)
+        self._gaps.append(sentence)
+
     def stop(self, why: str) -> None:
         """End the running statement with a `QueryError`; any thread may call it."""
         self.failure = QueryError(why)
@@ -283,6 +306,7 @@ class Session:
         """The pages of the result: at least one for a query.  Raises `QueryError` and `ClientError`."""
         self.failure = None
         self.notes = []
+        self._gaps = []
         self._search_was_cut = False
         if statement.type == duckdb.StatementType.LOAD:
             raise QueryError(
@@ -304,8 +328,13 @@ class Session:
         except RecursionError:
             raise QueryError("the statement is nested too deeply") from None
 
+    def losses(self) -> list[str]:
+        """Why the result of the last statement may be wrong: records or fields that were not read."""
+        of_streams = [sentence for stream in self._streams.values() for sentence in stream.losses()]
+        return list(dict.fromkeys([*self._gaps, *of_streams]))
+
     def warnings(self) -> list[str]:
-        """The warnings about the last statement."""
+        """The other remarks about the last statement, such as the numbers that their type has rounded."""
         of_streams = [warning for stream in self._streams.values() for warning in stream.warnings()]
         return list(dict.fromkeys([*self.notes, *of_streams]))
 
@@ -612,7 +641,7 @@ def bounded_query(
         finally:
             ended.set()
             watcher.join()
-        return Answer(columns, rows, truncated, session.warnings())
+        return Answer(columns, rows, truncated, [*session.losses(), *session.warnings()])
 
 
 def _first_rows(pages: Iterator[Rows], rows_max: int) -> tuple[list[str], list[list[Any]], bool]:

@@ -89,6 +89,7 @@ class Export:
         warn: Callable[[str], None] = lambda warning: None,
         allow_undecoded: bool = False,
     ) -> None:
+        self.unreadable: list[Path] = []
         self.has_gaps = False
         """Whether this run has passed over records that were deleted before their export."""
         self._allow_undecoded = allow_undecoded
@@ -171,16 +172,15 @@ class Export:
 
     def _files(self, database: duckdb.DuckDBPyConnection) -> Iterator[tuple[Path, Layout]]:
         """Yield each Parquet file of the export with its layout (field types and decoders). An unreadable file is
-        skipped with a warning; the offsets in its name still count as exported."""
+        skipped, and named in `unreadable`; the offsets in its name still count as exported."""
         for path, layout in layouts(
             database, sorted(path for path in self._home.iterdir() if FILE.fullmatch(path.name))
         ):
             if layout is not None:
                 yield path, layout
-            elif (warning := f"{path} cannot be read as Parquet") not in self._notes and len(
-                self._notes
-            ) < UNREADABLE_MAX:
-                self._notes.append(warning)
+            elif path not in self.unreadable and len(self.unreadable) < UNREADABLE_MAX:
+                self.unreadable.append(path)
+                self._notes.append(f"{path} cannot be read as Parquet")
 
     def _known_fields(self, database: duckdb.DuckDBPyConnection) -> dict[str, Shape]:
         """Read the metadata of the existing Parquet files, and return the merged types of their fields. A file of

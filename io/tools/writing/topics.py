@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from odradek.io.tools.writing.sample import TopicSample
 
 TOPICS_MAX = 1000
-WARNINGS_MAX = 10
+SURVIVING_VALUES_MAX = 10
 LONG_BYTES = 8
 
 NO_HASH = "none of the known hashes explains where its keys are"
@@ -46,7 +46,8 @@ class Topics:
             lambda topic, partition_count: _Partitioner(self, topic, partition_count, hash_name).partition_of
         )
         """The argument `partitioner` of a `Producer`. Its functions raise `DoubtfulWrite`."""
-        self.warnings: list[str] = []
+        self.surviving_values: list[str] = []
+        """A sentence for each of the first tombstones that have left a value of their key in another partition."""
 
     def doubt(self, topic: str, why: str, *, is_tombstone: bool = False, is_about_schema: bool = False) -> None:
         """Raise `DoubtfulWrite` if the topic is compacted. If this user may not know that, a tombstone suggests it."""
@@ -77,10 +78,10 @@ class _Partitioner:
 
     def _beside(self, key: bytes, is_tombstone: bool) -> int:
         partition = self._sample.location(key).partition
-        if is_tombstone and len(self._topics.warnings) < WARNINGS_MAX:
+        if is_tombstone and len(self._topics.surviving_values) < SURVIVING_VALUES_MAX:
             others = [at for at, last in self._sample.keys[key].items() if last.has_value and at != partition]
             if others and self._topics.is_compacted(self._topic) is not False:
-                self._topics.warnings.append(
+                self._topics.surviving_values.append(
                     f"the key {key[:40].decode(errors='backslashreplace')} still has a value in partition {others[0]} "
                     f"of {self._topic}: write the tombstone again to delete that too"
                 )

@@ -110,7 +110,6 @@ def test_groups_are_listed(odradek, names):
         (("--to", "earliest", "--all-topics"), (0, 0)),
         (("--to", "latest", "--all-topics"), (5, 5)),
         (("--to", "3", "--all-topics"), (3, 3)),
-        (("--to", "99", "--all-topics"), (5, 5)),
         (("--to", "current", "--all-topics"), (5, 5)),
         (("--to", "@0", "--all-topics"), (0, 0)),
         (("--to", "@now", "--all-topics"), (5, 5)),

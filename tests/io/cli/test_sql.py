@@ -258,3 +258,12 @@ def test_a_name_that_fits_two_fields_is_reported_with_the_column_of_the_other(od
     assert "status_1" in result("select * from TOPIC where status = 'paid'").err
     exact = result("select status_1, total from TOPIC")
     assert (list(exact.objects[0].values()), exact.err, result("from TOPIC").err) == (["paid", 1], "", "")
+
+
+@pytest.mark.parametrize(("selected", "code"), [("sum(total)", 1), ("max(_offset)", 0)])
+def test_a_result_that_lacks_the_fields_of_a_record_has_the_exit_code_1(odradek, name, write, selected, code):
+    write(b'{"total": 1}', b'{"total": 100')
+
+    done = odradek("sql", f'select {selected} from "{name}"', "-o", "csv")
+
+    assert (done.code, done.lines[1:]) == (code, ["1"])

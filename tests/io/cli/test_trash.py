@@ -49,7 +49,7 @@ def test_a_transactional_topic_comes_back_after_a_kill_and_its_group_goes_on():
         odradek(cluster, "topic delete orders")
         assert "2 topics named orders" in odradek(cluster, "trash restore orders", code=1).stderr
         first, _ = map(json.loads, odradek(cluster, "trash list --json").stdout.splitlines())
-        restored = odradek(cluster, f"trash restore {first['id']} --execute")
+        restored = odradek(cluster, f"trash restore {first['id']} --execute", code=1)
         assert "offset 6 of orders-0 was open at the deletion" in restored.stderr
 
         producer.list_topics("orders", 60)  # The producer may have seen that the topic was deleted.

@@ -110,7 +110,7 @@ def produce(visit: Visit) -> Response:
         number, offset = written[0].place.partition, written[0].base_offset
         target = url("message", topic=topic.name, partition=number, offset=offset)
         remarks = f" It is not exact: {'; '.join(map(str, losses[:3]))}." if losses else ""
-        remarks += " Its key still has a value in another partition: send it again." * bool(topics.warnings)
+        remarks += " Its key still has a value in another partition: send it again." * bool(topics.surviving_values)
         return visit.done(f"Produced a message to {topic.name}, partition {number}, offset {offset}.{remarks}", target)
 
     about_schemas = {"schemas": schemas, "samples": samples, "copied": copied, "kinds": KINDS}

@@ -105,7 +105,7 @@ def test_a_type_that_appears_after_the_first_rows_is_counted_or_with_strict_foun
         cells = [cell for page in pages for (cell,) in page.cells]
 
         assert (cells[-2] == "0.5") == strict
-        assert [warning.partition(":0@20000")[0] for warning in session.warnings()] == [
+        assert [warning.partition(":0@20000")[0] for warning in session.losses()] == [
             f"2 records lost information ({scene.topic}"
         ] * (not strict)
 
@@ -268,7 +268,8 @@ def test_a_file_that_is_written_again_keeps_the_types_of_a_schema_that_is_not_fo
 def test_a_damaged_file_is_reported_and_does_not_stop_an_export(scene, odradek, tmp_path):
     for number in range(3):
         scene.write(x(number))
-        result = odradek.ok("export", scene.topic, tmp_path / "[lake]")
+        result = odradek("export", scene.topic, tmp_path / "[lake]")
+        assert result.code == (number > 0)
         min((tmp_path / "[lake]").glob("*.parquet")).write_bytes(b"")
 
     assert (result.out.endswith("2.parquet: 1 record\n"), result.err.count("cannot be read")) == (True, 1)

@@ -107,7 +107,8 @@ def test_a_stray_tombstone_hides_no_value_and_misleads_no_other(table):
     place(table, [(b"ann", 3)], value=None)
     assert remaining(table) == [b"ann", b"ann"]
 
-    assert "still has a value in partition" in erase(table, [b"ann"]).err
+    first = erase(table, [b"ann"])
+    assert (first.code, "still has a value in partition" in first.err) == (1, True)
     assert (erase(table, [b"ann"]).err, remaining(table)) == ("", [])
 
 
