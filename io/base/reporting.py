@@ -15,8 +15,8 @@ class Reporter(Protocol):
     def say(self, text: str) -> None:
         """Report a result."""
 
-    def warn(self, text: str) -> None:
-        """Report a problem that does not stop the operation."""
+    def warn_harmless(self, text: str) -> None:
+        """Report something that leaves the result right. A gap or a wrong result must also fail the operation."""
 
 
 class Tally(Protocol):

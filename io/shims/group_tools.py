@@ -16,7 +16,7 @@ from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.listings import show_vanished
 from odradek.io.cli.shared.places import partitions_named
 from odradek.io.cli.shared.tables import table
-from odradek.io.cli.shared.terminal import put, warn
+from odradek.io.cli.shared.terminal import put, warn_harmless
 from odradek.io.cli.shared.value_types import argument_type
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.groups import (
@@ -199,7 +199,7 @@ def reset(
         if args.execute:
             offsets = idle.move(client, offsets)
     await_earlier_tasks()
-    warn(warnings)
+    warn_harmless(warnings)
     if offsets:
         announce(client, steps.resetting_offsets(name, offsets), preview=not args.execute)
     rows = [(name, *partition, offset) for partition, offset in offsets.items()]

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from odradek.io.base.errors import Failed
 from odradek.io.base.paths import exists
-from odradek.io.cli.shared.terminal import Parser, run, warn
+from odradek.io.cli.shared.terminal import Parser, run, warn_harmless
 from odradek.io.shims.tools import TOOLS
 
 HEAD = b"#!/bin/sh\n# Written by odradek.\n"
@@ -40,7 +40,7 @@ def shims(argv: list[str]) -> int:
         if args.force or not exists(path, follow_symlinks=False) or _is_unedited(path):
             write_script(path, "odradek.io.shims.tools", tool)
         else:
-            warn([f"{path} is not as this command writes it, so it stays: --force replaces it"])
+            warn_harmless([f"{path} is not as this command writes it, so it stays: --force replaces it"])
     print(f"Wrote {len(TOOLS)} tools to {args.home}.")
     return 0
 

@@ -25,7 +25,7 @@ from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.text import plural
 from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.listings import output_option, show_rows
-from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, run, verbs, warn
+from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, run, verbs, warn_harmless
 from odradek.io.client import Client
 from odradek.io.client.admin.acls import (
     ROLES,
@@ -75,7 +75,7 @@ def add(argv: list[str]) -> int:
     if "consumer" in args.roles and not (args.TOPIC and args.GROUP):
         raise Usage("--consumer needs --topic and --group")
     acls = [_entry(acl_filter) for acl_filter in _filters(args, PatternType.LITERAL)]
-    warn(dict.fromkeys(f"{why}." for acl in acls if (why := why_doubtful(acl, "--prefixed"))))
+    warn_harmless(dict.fromkeys(f"{why}." for acl in acls if (why := why_doubtful(acl, "--prefixed"))))
     with client(args) as connected:
         create_acls(connected, acls)
     _show(acls, args, "Added")
@@ -110,7 +110,7 @@ def remove(argv: list[str]) -> int:
             raise Failed(f"no ACL matches: {spared or '`odradek acl list` shows them'}")
         announce(connected, removing_acls(connected, acls), preview=args.dry_run)
     if spared:
-        warn([spared])
+        warn_harmless([spared])
     _show(acls, args, "Would remove" if args.dry_run else "Removed")
     return 0
 

@@ -24,7 +24,7 @@ from odradek.io.cli.shared.target import (
     merge,
     resolve,
 )
-from odradek.io.cli.shared.terminal import Parser, client_for, run, security_options, verbs, warn
+from odradek.io.cli.shared.terminal import Parser, client_for, run, security_options, verbs, warn_harmless
 
 PROG = "odradek profile"
 
@@ -75,7 +75,9 @@ def create(argv: list[str]) -> int:
     if args.read_only or target.why_read_only:
         properties[READ_ONLY] = "true"
     pipes = [name for name, value in properties.items() if inherited_descriptor(value) is not None]
-    warn(f"{name} names a pipe that later commands will not have: the profile keeps only its path." for name in pipes)
+    warn_harmless(
+        f"{name} names a pipe that later commands will not have: the profile keeps only its path." for name in pipes
+    )
     profile_files.save(args.name, {SERVERS: target.brokers, **properties})
     show_result(args.output, f"Created profile {args.name}.", profile=args.name, result="created")
     return 0

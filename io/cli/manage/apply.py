@@ -21,7 +21,7 @@ from odradek.io.cli.shared.listings import output_option, show_errors
 from odradek.io.cli.shared.record_options import add_import_option
 from odradek.io.cli.shared.registry_options import add_registry_options, registry_client
 from odradek.io.cli.shared.target import REGISTRY_VARIABLE
-from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, put, run, warn
+from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, put, run, warn_harmless
 from odradek.io.client import Client, missing
 from odradek.io.client.admin.notes import note_hidden_topics
 from odradek.io.client.errors import ClientError
@@ -127,25 +127,25 @@ def _export(args: argparse.Namespace) -> int:
     # JSON has no comments, so only the warning can name them.
     if any(args.output == "json" or can_delete_records(setting.partition("=")[0]) for setting in inherited):
         warnings.append(lacking)
-    warn(warnings)
+    warn_harmless(warnings)
     return show_errors([*(f"the export lacks {subject}: {error}" for subject, error in state.gaps.items()), *left_out])
 
 
 def _apply(args: argparse.Namespace) -> int:
     declared = read_declared(args.files, {}, registry=True)
-    warn(declared.warnings)
+    warn_harmless(declared.warnings)
     if declared.empty_files and args.prune:
         raise Failed(f"--prune would remove all that {declared.empty_files[0]} should declare: fill or delete the file")
     if declared.blank_paths and (args.strict or not args.execute):
         raise Failed(f'nothing can be compared with {declared.blank_paths[0]}: fill it, if only with "topics: []"')
     if declared.records:
-        warn([f"{declared.records[0][0]}: records are skipped, because only --init writes them"])
+        warn_harmless([f"{declared.records[0][0]}: records are skipped, because only --init writes them"])
     with client(args) as connected:
         _check_cluster(connected, declared)
         plan = _make_plan(args, connected, declared)
         if args.strict and (mistake := next(scope_mistakes(declared, plan.state), None)):
             raise Failed(f"{shown(mistake)}, so --strict would find no drift there: correct the scope")
-        warn(map(shown, scope_warnings(declared, plan.state)))
+        warn_harmless(map(shown, scope_warnings(declared, plan.state)))
         if outside := changes_outside_scope(plan):
             show_errors(shown(declaration.refusal) for declaration in outside)
             raise Failed("nothing was changed")
@@ -182,7 +182,7 @@ def _make_plan(args: argparse.Namespace, connected: Client, declared: Declared) 
                 raise Failed(f"a schema needs a registry: name it with --registry or {REGISTRY_VARIABLE}")
     else:
         record_hidden_subjects(registry, declared, state)
-        _plan_schemas(plan, SchemaPlanner(registry, declared.schemas, plan.add, warn))
+        _plan_schemas(plan, SchemaPlanner(registry, declared.schemas, plan.add, warn_harmless))
     with state.coverage:
         plan_cluster(plan, partial(set_replicas, connected, throttle=None))
     return plan

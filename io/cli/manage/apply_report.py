@@ -10,7 +10,7 @@ from enum import StrEnum
 from odradek.io.base.quantities import is_size_setting
 from odradek.io.base.text import lasting, plural, shown, sized
 from odradek.io.cli.shared.listings import show_errors, show_result
-from odradek.io.cli.shared.terminal import warn
+from odradek.io.cli.shared.terminal import warn_harmless
 from odradek.io.tools.apply.plan import Difference, Plan, Step
 
 DRIFT_EXIT_CODE = 3
@@ -51,9 +51,9 @@ class Report:
             return  # The summary names it.
         consequence = step.change.consequence if step.change else ""
         if consequence and (step.missing_consent or not step.error):
-            warn(self._unless_printed(consequence))
+            warn_harmless(self._unless_printed(consequence))
         if step.refusal and not self._executes:
-            warn(self._unless_printed(f"{step.origin}: {step.refusal}"))
+            warn_harmless(self._unless_printed(f"{step.origin}: {step.refusal}"))
         if step.error:
             self._errors += 1
             self.failed_origins.add(step.origin)
@@ -71,7 +71,7 @@ class Report:
             self._show(difference, Result.UNDECLARED if is_drift else Result.KEPT, reason=reason)
         for difference, advice in self._plan.manual:
             self._show(difference, Result.DIFFERS)
-            warn([shown(advice)])
+            warn_harmless([shown(advice)])
         if self._is_strict or self._plan.options.prunes:
             gaps = self._plan.state.gaps
             self._errors += len(gaps)
@@ -82,7 +82,7 @@ class Report:
         if self._output == "text":
             print(self._summary())
         elif uncompared := self._uncompared():
-            warn([shown(f"Not compared: {'; '.join(uncompared)}.")])
+            warn_harmless([shown(f"Not compared: {'; '.join(uncompared)}.")])
         has_drift = self._results[Result.DIFFERS] or (self._is_strict and self._results[Result.UNDECLARED])
         return DRIFT_EXIT_CODE if has_drift else 0
 
@@ -117,7 +117,7 @@ class Report:
             text += f" (stays: {reason})"
         fields = {"resource": resource, "property": name, "current": current, "declared": declared}
         if result in (Result.UNDECLARED, Result.KEPT) and not self._has_rows_for_leftovers:
-            warn([shown(text)])
+            warn_harmless([shown(text)])
             return
         given = {key: note for key, note in notes.items() if note}
         show_result(self._output, shown(text), **fields, result=result.value, **given)

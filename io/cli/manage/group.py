@@ -24,7 +24,7 @@ from odradek.io.cli.manage.group_waiting import (
 from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.lazily import verb_in
 from odradek.io.cli.shared.listings import output_option, show_errors, show_result, show_rows, show_vanished
-from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, positive, put, run, verbs, warn
+from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, positive, put, run, verbs, warn_harmless
 from odradek.io.client import Client, TopicPartition, missing
 from odradek.io.client.admin.activity import hidden_topics_of
 from odradek.io.client.admin.group_kinds import SHARE
@@ -187,7 +187,7 @@ def _prepared(args: argparse.Namespace, connected: Client, state: GroupState) ->
 def _show_group(args: argparse.Namespace, state: GroupState) -> None:
     group = state.group
     if state.caveat:
-        warn([shown(state.caveat)])
+        warn_harmless([shown(state.caveat)])
     if args.state:
         _show(args, *_state(state))
     else:
@@ -228,7 +228,7 @@ def _show_offsets(
 ) -> None:
     group, committed = state.group, state.positions
     if state.caveat:
-        warn([shown(state.caveat)])
+        warn_harmless([shown(state.caveat)])
     if hidden_topics:
         missing.note_hidden("topics of the group")
     if group.state == EMPTY and not committed and not hidden_topics:

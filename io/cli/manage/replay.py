@@ -20,7 +20,7 @@ from odradek.io.cli.shared.listings import output_option, show_rows
 from odradek.io.cli.shared.places import FORM, partitions_named
 from odradek.io.cli.shared.progress import StatusLine
 from odradek.io.cli.shared.record_options import add_partitioner_option
-from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, int_range, warn
+from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, int_range, warn_harmless
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.groups import Committed, read_commits
 from odradek.io.client.admin.offsets import EARLIEST, LATEST, offsets_at
@@ -109,11 +109,11 @@ def replay(argv: list[str]) -> int:
         totals = _show(new_job().in_ranges(ranges), args.output)
         if args.offset is not None and not totals.listed:
             raise Failed(f"{partitions[0]} has no committed record at offset {args.offset}")
-        warn(totals.consequences(args.overwrite))
-        warn(_doubts(commits))
+        warn_harmless(totals.consequences(args.overwrite))
+        warn_harmless(_doubts(commits))
         announce(connected, totals.destructive_step(args.overwrite), preview=not args.execute)
         if not args.execute:
-            warn(omissions)
+            warn_harmless(omissions)
             if totals.sendable:
                 print("A record cannot be taken back, and every group that reads its target gets it.", file=sys.stderr)
             others = f", and {totals.unsendable:,} cannot be sent" if totals.unsendable else ""

@@ -15,7 +15,7 @@ from odradek.io.base.runtime import time
 from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.listings import output_option, show_rows, show_vanished
 from odradek.io.cli.shared.places import FORM, partitions_named
-from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, warn, with_connection
+from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, warn_harmless, with_connection
 from odradek.io.client import TopicPartition
 from odradek.io.tools.causes.pending import reset_warnings
 from odradek.io.tools.destructive import steps
@@ -56,7 +56,7 @@ def reset_offsets(argv: list[str]) -> int:
         if args.execute:
             _refuse_harm(target, committed, offsets, pending)
             offsets = group.move(connected, offsets)
-        warn([*warnings, *map(with_connection, pending)])
+        warn_harmless([*warnings, *map(with_connection, pending)])
         if offsets:
             announce(connected, steps.resetting_offsets(args.group, offsets), preview=not args.execute)
     rows = [(args.group, *partition, offset, committed.get(partition)) for partition, offset in offsets.items()]

@@ -28,7 +28,7 @@ from odradek.io.cli.shared.terminal import (
     run,
     security_options,
     verbs,
-    warn,
+    warn_harmless,
 )
 from odradek.io.tools.apply.declarations import DeclaredSchema
 from odradek.io.tools.destructive import steps
@@ -146,7 +146,7 @@ def _register(argv: list[str]) -> int:
     )
     put(_json(_version_fields(stored) | {"new": not known}) if args.output == "json" else text)
     if known and (latest := max(client.versions(stored.subject))) != stored.version:
-        warn(
+        warn_harmless(
             [f"Producers still get version {latest}, the latest. To withdraw it, use odradek schema delete --version."]
         )
     return 0

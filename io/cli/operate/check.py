@@ -17,7 +17,7 @@ from odradek.io.cli.shared.terminal import (
     connection_options,
     int_range,
     reusable_path,
-    warn,
+    warn_harmless,
 )
 from odradek.io.client import missing
 from odradek.io.tools.check.envelope import beyond_envelope
@@ -51,7 +51,7 @@ def check(argv: list[str]) -> int:
         warnings = beyond_envelope(connected, evidence)
     connection = Connection(connection_options(args), _registry_options(args, registry.url) if registry else ())
     show_result(args.output, "\n".join(map(shown, _lines(report, connection))), **_object(report, connection))
-    warn([*(shown(str(vanished)) for vanished in report.vanished), *warnings])
+    warn_harmless([*(shown(str(vanished)) for vanished in report.vanished), *warnings])
     return EXIT_CODES[report.verdict]
 
 

@@ -11,7 +11,14 @@ from odradek.io.base.text import shown
 from odradek.io.cli.shared.listings import output_option, show_result
 from odradek.io.cli.shared.observations import observation_fields, show_observations
 from odradek.io.cli.shared.progress import StatusLine
-from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, connection_options, positive, warn
+from odradek.io.cli.shared.terminal import (
+    Parser,
+    add_cluster_options,
+    client,
+    connection_options,
+    positive,
+    warn_harmless,
+)
 from odradek.io.client import Client
 from odradek.io.client.tasks import sleep
 from odradek.io.tools.causes.topics import observe_cluster
@@ -95,7 +102,7 @@ def _wait_until_healthy(watch: HealthWatch, wait_s: float, ignored: list[str]) -
                 break
             status.show(shown(f"waiting: {report.findings[0].text if report.findings else report.summary}"))
             sleep(PAUSE_S)
-    warn(f"{finding.kind.name}: {finding.text}" for finding in passed_over)
+    warn_harmless(f"{finding.kind.name}: {finding.text}" for finding in passed_over)
     return report
 
 

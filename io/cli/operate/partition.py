@@ -179,13 +179,15 @@ def _cancel(connected: Client, args: argparse.Namespace, remarks: StatusLine) ->
         announce(connected, step)
     try:
         if Throttle(connected, None, remarks).release(set(partitions)):
-            remarks.warn("The throttle was removed.")
+            remarks.warn_harmless("The throttle was removed.")
         elif outcomes.succeeded and (nodes := throttled(connected)[1]):
-            remarks.warn(f"Warning: the throttled rates of {steps.named('broker', nodes)} stay: others may need them.")
+            remarks.warn_harmless(
+                f"Warning: the throttled rates of {steps.named('broker', nodes)} stay: others may need them."
+            )
     except ClientError as error:
         if not is_denied(error):
             raise
-        remarks.warn(f"Warning: any throttle stays: {error}")
+        remarks.warn_harmless(f"Warning: any throttle stays: {error}")
     return code
 
 

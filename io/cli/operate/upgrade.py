@@ -11,7 +11,7 @@ from odradek.core.wire.versions import QUORUM_FEATURE
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.listings import output_option, show_result
-from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, pair, warn
+from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, pair, warn_harmless
 from odradek.io.client import Client
 from odradek.io.client.admin.cluster import Feature, describe_as_allowed, raise_features
 from odradek.io.client.admin.releases import features_by_node
@@ -50,7 +50,7 @@ def upgrade(argv: list[str]) -> int:
             _raise(connected, levels, reached, args.dry_run)
             announce(connected, steps.raising_levels(levels), preview=args.dry_run)
         else:
-            warn(
+            warn_harmless(
                 f"node {node} cannot be reached, and may support higher levels" for node in nodes if node not in reached
             )
     for name, level in levels.items():

@@ -12,7 +12,7 @@ from odradek.io.cli.records.consuming import Order, Output
 from odradek.io.cli.records.partition_reader import PartitionReader
 from odradek.io.cli.records.pipe_reader import PipeReader
 from odradek.io.cli.records.subscription import Subscription
-from odradek.io.cli.shared.terminal import warn
+from odradek.io.cli.shared.terminal import warn_harmless
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.groups import committed_offsets
 from odradek.io.client.admin.offsets import EARLIEST, LATEST
@@ -43,7 +43,9 @@ def read_as_member(
     finally:
         member.leave()
     if not pipe.has_read_all():
-        warn(["the records that nothing has read from the pipe yet are not committed, so the group gets them again"])
+        warn_harmless(
+            ["the records that nothing has read from the pipe yet are not committed, so the group gets them again"]
+        )
 
 
 class _Generation:
@@ -136,4 +138,4 @@ class _Generation:
         self._uncommitted = {}
         if not self._member.commit(offsets):
             self._is_assigned = False
-            warn(["the group has rebalanced before the last records were committed, so it gets them again"])
+            warn_harmless(["the group has rebalanced before the last records were committed, so it gets them again"])

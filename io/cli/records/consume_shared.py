@@ -12,7 +12,7 @@ from odradek.io.base.runtime import monotonic
 from odradek.io.base.text import shown
 from odradek.io.cli.records.consuming import Order, Output
 from odradek.io.cli.records.pipe_reader import PipeReader
-from odradek.io.cli.shared.terminal import warn
+from odradek.io.cli.shared.terminal import warn_harmless
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.configs import GROUP, change_configs, describe_configs
 from odradek.io.client.admin.offsets import EARLIEST, LATEST, offsets_at
@@ -55,7 +55,7 @@ def set_beginning(connected: Client, group: str, topics: tuple[str, ...], begin:
             )
             if first != last:
                 fix = shlex.join([group, *(f"--topic={name}" for name in topics), "--to=earliest", "--execute"])
-                warn(
+                warn_harmless(
                     [shown(f"the group skips the records that exist.  To read them: odradek group reset-offsets {fix}")]
                 )
 
@@ -101,7 +101,7 @@ def read_shared(
                 except Failed as error:
                     if not reject_errors:
                         raise
-                    warn([f"the record at offset {records[0].offset} of {partition} is rejected: {error}"])
+                    warn_harmless([f"the record at offset {records[0].offset} of {partition} is rejected: {error}"])
                     consumer.acknowledge(partition, records[0].offset, REJECT)
                     continue
                 unread.update((partition, record.offset) for record in records)
@@ -118,7 +118,9 @@ def read_shared(
         consumer.close()
         _warn_of_failed_acknowledgements(consumer)
     if unread:
-        warn(["the records that nothing has read from the pipe yet are released, so the group gets them again"])
+        warn_harmless(
+            ["the records that nothing has read from the pipe yet are released, so the group gets them again"]
+        )
 
 
 def _next_poll_size(taken: int, duration_s: float) -> int:
@@ -147,4 +149,4 @@ def _portions(
 def _warn_of_failed_acknowledgements(consumer: ShareConsumer) -> None:
     while consumer.failed:
         partition, count, error = consumer.failed.pop(0)
-        warn([f"{count} printed records of {partition} may be delivered again: {error}"])
+        warn_harmless([f"{count} printed records of {partition} may be delivered again: {error}"])

@@ -11,7 +11,7 @@ from odradek.io.cli.records.decoder_options import DECODERS_HELP, decoder_option
 from odradek.io.cli.records.sql import chosen_decoder, load
 from odradek.io.cli.shared.listings import output_option, show_result
 from odradek.io.cli.shared.registry_options import add_registry_options
-from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, positive, run, warn
+from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, positive, run, warn_harmless
 from odradek.io.web.extras import require
 
 if TYPE_CHECKING:
@@ -97,7 +97,7 @@ def _into_directory(chosen: argparse.Namespace) -> bool:
         )
         for path, records, warnings in job.run((chosen.interval or DIRECTORY_INTERVAL_S) if chosen.follow else None):
             show_result(chosen.output, f"{path}: {_counted(records)}", file=str(path), records=records)
-            warn(map(shown, warnings))
+            warn_harmless(map(shown, warnings))
     if job.unreadable:
         raise Failed(f"the records of {job.unreadable[0]} are missing: restore that file, or use a new directory")
     return job.has_gaps
@@ -133,7 +133,7 @@ def _into_iceberg(chosen: argparse.Namespace) -> bool:
             # The id is text, because many readers of JSON would round a number of 19 digits.
             line = f"{table}: {_counted(records)}"
             show_result(chosen.output, line, table=table, snapshot=str(snapshot), records=records)
-            warn(map(shown, warnings))
+            warn_harmless(map(shown, warnings))
     return job.has_gaps
 
 
@@ -168,4 +168,4 @@ def _counted(records: int) -> str:
 
 
 def _warn(warning: str) -> None:
-    warn([shown(warning)])
+    warn_harmless([shown(warning)])

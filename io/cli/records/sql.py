@@ -24,7 +24,7 @@ from odradek.io.cli.shared.listings import show_errors
 from odradek.io.cli.shared.record_options import add_import_option
 from odradek.io.cli.shared.registry_options import add_registry_options
 from odradek.io.cli.shared.tables import table
-from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, int_range, put, run, warn
+from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, int_range, put, run, warn_harmless
 from odradek.io.tools.formats.formulas import CsvRows
 from odradek.io.web.extras import require
 
@@ -152,7 +152,7 @@ def _show(session: Session, text: str, output: str) -> int:
             else:
                 lines = table([shown(name) for name in columns], cells)
                 put(lines.partition("\n")[2] if number else lines)
-        warn(map(shown, [*session.warnings(), *csv.warnings(), *copied_formulas(statement.query)]))
+        warn_harmless(map(shown, [*session.warnings(), *csv.warnings(), *copied_formulas(statement.query)]))
         exit_code |= show_errors(map(shown, session.losses()))
     return exit_code
 

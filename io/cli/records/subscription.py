@@ -9,7 +9,7 @@ from contextlib import suppress
 
 from odradek.io.base.errors import Usage
 from odradek.io.base.runtime import monotonic
-from odradek.io.cli.shared.terminal import warn
+from odradek.io.cli.shared.terminal import warn_harmless
 from odradek.io.client import Client, Topic, TopicPartition
 from odradek.io.client.admin.offsets import EARLIEST, LATEST, offsets_at
 from odradek.io.client.errors import ClientError
@@ -44,7 +44,7 @@ class Subscription:
                 if not topic.error and _is_newer(topic, before.get(name)):
                     self.topics[name] = topic
                     if name in before and topic.id != before[name].id:
-                        warn([f"topic {name} was deleted and created again"])
+                        warn_harmless([f"topic {name} was deleted and created again"])
         self.refresh_at = monotonic() + REFRESH_S
         return self.topics != before
 

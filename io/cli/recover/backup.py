@@ -10,7 +10,7 @@ from odradek.io.cli.shared.choices import choice_options, groups_of
 from odradek.io.cli.shared.listings import output_option, show_errors, show_result
 from odradek.io.cli.shared.progress import Progress, StatusLine
 from odradek.io.cli.shared.registry_options import add_registry_options
-from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, run, warn
+from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, run, warn_harmless
 from odradek.io.client import Client
 from odradek.io.tools.backup.applications import inconsistencies
 from odradek.io.tools.backup.archive import Manifest, read_manifest, require_unused
@@ -69,11 +69,11 @@ def backup(argv: list[str]) -> int:
         text += f" Another {sized(linked_bytes)} came from {args.since}."
     marks = {"omitted": manifest.omitted, "inconsistent": list(manifest.inconsistent)}
     show_result(args.output, text, **counts, **marks, why_no_cut=manifest.why_no_cut or None, result="saved")
-    warn(shown(omission) for omission in manifest.omitted if omission not in errors)
+    warn_harmless(shown(omission) for omission in manifest.omitted if omission not in errors)
     doubts = [*map(shown, inconsistencies(manifest, "make a backup with all its topics"))]
     if not args.allow_inconsistent:
         return show_errors([*errors, *doubts])
-    warn(doubts)
+    warn_harmless(doubts)
     return show_errors(errors)
 
 

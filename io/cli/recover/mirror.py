@@ -18,7 +18,7 @@ from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.listings import output_option, show_errors, show_result, show_rows
 from odradek.io.cli.shared.progress import Progress, StatusLine
 from odradek.io.cli.shared.registry_options import registry_client
-from odradek.io.cli.shared.terminal import Parser, add_cluster_options, positive, run, verbs, warn
+from odradek.io.cli.shared.terminal import Parser, add_cluster_options, positive, run, verbs, warn_harmless
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.mirrors import MirroredTopic, describe_mirrors, refused_topics
 from odradek.io.client.coverage import Coverage, Vanished
@@ -90,7 +90,9 @@ def status(argv: list[str]) -> int:
         what = f"{len(late):,} partitions have not caught up" if late else "no topic is mirrored"
         raise Failed(f"{what} after {args.wait:g} s")
     if not rows and not refused:
-        warn(["no topic is mirrored: a mirror skips each topic that exists here and is no copy, as after a restore"])
+        warn_harmless(
+            ["no topic is mirrored: a mirror skips each topic that exists here and is no copy, as after a restore"]
+        )
     return int(bool(refused) or any(row.state in FAILING for row in rows))
 
 
@@ -245,7 +247,7 @@ def _show_comparisons(
     text += f" {behind:,} offsets of the source are not copied yet." if behind else ""
     result = "different" if differences else "same"
     show_result(args.output, text, **counts, behind=behind, differences=differences, warnings=warnings, result=result)
-    warn(map(shown, warnings))
+    warn_harmless(map(shown, warnings))
     return show_errors(errors)
 
 
@@ -266,7 +268,7 @@ def promote(argv: list[str]) -> int:
             require_visible_groups(source, plan.groups, "nothing was promoted: the source")
         rounds = {} if source is None else options.extra_rounds(args, source, target)
         forecast = [] if source is None else _quick_forecast(args, source, target)
-        warn(map(shown, forecast))
+        warn_harmless(map(shown, forecast))
         with StatusLine() as line:
             drive(promotion, source, target, lambda: line.show(shown(promotion.waits_for)[:150]))
         if promotion.failure:
@@ -293,7 +295,7 @@ def promote(argv: list[str]) -> int:
     text += f" Promoted before: {abbreviated_list(promotion.earlier)}." if promotion.earlier else ""
     fields = {"topics": names, "groups": promotion.moved_groups, "warnings": forecast + warnings}
     show_result(args.output, text, **fields, result="promoted")
-    warn(map(shown, warnings))
+    warn_harmless(map(shown, warnings))
     exit_code = show_errors(shown(text) for report in reports.values() for text in report.errors)
     if exit_code:
         print("The topics are promoted; remove the causes, and run this again for the rest.", file=sys.stderr)

@@ -21,7 +21,7 @@ from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.listings import output_option, show_errors, show_result
 from odradek.io.cli.shared.progress import Progress, StatusLine
 from odradek.io.cli.shared.registry_options import add_registry_options
-from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, int_range, run, warn
+from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, int_range, run, warn_harmless
 from odradek.io.cli.shared.value_types import point_in_time, setting_pair
 from odradek.io.client import TopicPartition
 from odradek.io.tools.backup.applications import inconsistencies
@@ -59,18 +59,20 @@ def restore(argv: list[str]) -> int:
         return restore_bucket.restore(args, choice)
     saved = read_manifest(args.home)
     manifest = wanted(saved, choice)
-    warn(dropped_dead_letters(saved, manifest, choice))
+    warn_harmless(dropped_dead_letters(saved, manifest, choice))
     damage = DamageReport()
     with StatusLine(results=sys.stderr if args.output == "json" else None) as status:
         checked = check_files(args.home, manifest, damage, status)
     gaps = [f"the backup is not complete: {shown(gap)}" for gap in manifest.gaps]
-    warn(f"the backup is not complete: {shown(omission)}" for omission in saved.omitted if omission not in saved.gaps)
+    warn_harmless(
+        f"the backup is not complete: {shown(omission)}" for omission in saved.omitted if omission not in saved.gaps
+    )
     doubts = inconsistencies(manifest, "reset it, so that it processes its input again")
     if args.until is not None:
         manifest, doubts_of_time = end_at_time(manifest, checked, args.until)
         doubts += doubts_of_time
     if args.verify:
-        warn(damage_lines(damage))
+        warn_harmless(damage_lines(damage))
         text = f"The backup is {'damaged' if damage else 'intact'}: {_content(manifest)}."
         code = _conclude(args.output, text, _counts(manifest), "intact", damage)
         return show_errors([*gaps, *(() if args.allow_inconsistent else map(shown, doubts))]) or code
@@ -115,7 +117,7 @@ def _write(
                 load(target, manifest, checked, progress, kept)
                 rule_counts = target.write_rules(rules)
         finally:
-            warn(damage_lines(damage))
+            warn_harmless(damage_lines(damage))
     counts = _counts(manifest)
     text = f"Restored {_content(manifest)}; {progress.records} records were written."
     for flag, what, rules_of_kind in (
@@ -126,7 +128,7 @@ def _write(
             counts[flag] = rule_counts[flag]
             text += f" Restored {rule_counts[flag]} {what}."
         elif rules_of_kind:
-            status.warn(f"The backup also has {len(rules_of_kind)} {what}: --{flag} restores them.")
+            status.warn_harmless(f"The backup also has {len(rules_of_kind)} {what}: --{flag} restores them.")
     if manifest.gaps or target.errors:
         text += " The errors name the exceptions."
     code = _conclude(args.output, text, counts | {"records": progress.records}, "restored", damage)

@@ -33,7 +33,7 @@ from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.listings import show_errors, show_result
 from odradek.io.cli.shared.progress import Progress, StatusLine
 from odradek.io.cli.shared.tables import table
-from odradek.io.cli.shared.terminal import client, warn
+from odradek.io.cli.shared.terminal import client, warn_harmless
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.unpack import unpacked
 from odradek.io.tools.backup import from_bucket
@@ -94,9 +94,9 @@ def restore(args: argparse.Namespace, choice: Choice) -> int:
         finally:
             progress.end()
             status.show("")
-            warn(damage_lines(lost.remains.damage))
+            warn_harmless(damage_lines(lost.remains.damage))
     if any(topic.folder.startswith(RECOVERED) for topic in plan.manifest.topics.values()) and plan.damage:
-        warn([f"no intact backup names the topics {RECOVERED}ID: check their settings and replicas"])
+        warn_harmless([f"no intact backup names the topics {RECOVERED}ID: check their settings and replicas"])
     result = "intact" if args.verify else "listed" if args.list else "restored"
     _report(args.output, plan, result, progress.records)
     return show_errors(errors) or int(bool(plan.damage) and not args.list)
@@ -174,7 +174,7 @@ def _select_cluster(bucket: Bucket, beginning: str, connected: Client | None, al
             for cluster in clusters
         ]
         print(table(("INCARNATION", "CLUSTER-ID", "TOPICS", "AS-OF", "AGE"), rows), end="", file=sys.stderr)
-        warn(line for cluster in clusters for line in damage_lines(cluster.remains.damage))
+        warn_harmless(line for cluster in clusters for line in damage_lines(cluster.remains.damage))
         raise Failed(f"{len(clusters)} clusters have used this bucket: choose one with --incarnation")
     return clusters[0]
 

@@ -9,7 +9,7 @@ from odradek.core.offline.restore.damage import DamageReport, OffsetRange, merge
 from odradek.io.base.errors import Failed
 from odradek.io.base.text import plural, shown
 from odradek.io.cli.shared.progress import Progress
-from odradek.io.cli.shared.terminal import warn
+from odradek.io.cli.shared.terminal import warn_harmless
 
 WITH_DAMAGE = {"intact": "damaged", "restored": "restored_with_damage"}
 """For each value of the output field `result`, the value that replaces it if damage was found."""
@@ -25,7 +25,7 @@ def require_consistent(doubts: Sequence[str], *, allows_inconsistent: bool) -> N
     """Refuse a restore whose result may be inconsistent, unless the user has accepted that."""
     if doubts and not allows_inconsistent:
         raise Failed(f"{shown('; '.join(doubts))}. Nothing was changed: --allow-inconsistent restores it anyway")
-    warn(map(shown, doubts))
+    warn_harmless(map(shown, doubts))
 
 
 @contextmanager

@@ -141,7 +141,7 @@ class SchemaRestore:
 
     def _warn_of_unknown(self, unknown: list[tuple[str, NamedSchema]]) -> None:
         if unknown:
-            self._line.warn(
+            self._line.warn_harmless(
                 f"Warning: the backup lacks schemas ({ids_in_words(unknown)}): these records can be decoded only "
                 "with the registry that they were written with"
             )
@@ -153,10 +153,10 @@ class SchemaRestore:
         try:
             if self._entries and isinstance(self._store, TopicStore):
                 self._store.append(self._entries)
-                self._line.warn(f"Filled {self._store.name}, which had no schema.")
+                self._line.warn_harmless(f"Filled {self._store.name}, which had no schema.")
             elif self._versions:
                 self._store.add(self._versions)
-                self._line.warn(f"Added {plural(len(self._versions), 'schema')} to {self._store.name}.")
+                self._line.warn_harmless(f"Added {plural(len(self._versions), 'schema')} to {self._store.name}.")
         except UNAVAILABLE as error:
             raise Failed(
                 f"the schemas cannot be added to {self._store.name}: {error}. No record was restored; {WITHOUT_SCHEMAS}"

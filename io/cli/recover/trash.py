@@ -14,7 +14,7 @@ from odradek.io.base.text import shown, sized
 from odradek.io.cli.shared.destructive import announce
 from odradek.io.cli.shared.listings import output_option, show_errors, show_rows
 from odradek.io.cli.shared.progress import Progress
-from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, put, run, verbs, warn
+from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, put, run, verbs, warn_harmless
 from odradek.io.client import missing
 from odradek.io.client.admin import trash
 from odradek.io.client.admin.acls import rights_on_cluster
@@ -129,7 +129,7 @@ def restore(argv: list[str]) -> int:
                 partitions: Sequence[RestoredPartition] = restore_expired(connected, reports, item, name, progress)
             else:
                 request = trash.restore_request(reports, item, name, not args.execute)
-                partitions = trash.restore_topic(connected, request, args.force, lambda text: warn([text]))
+                partitions = trash.restore_topic(connected, request, args.force, lambda text: warn_harmless([text]))
         except trash.GroupsAreRunning as error:
             raise ClientError(f"{error}; --force restores it anyway") from error
         except ClientError as error:
@@ -200,7 +200,7 @@ def empty(argv: list[str]) -> int:
             trash.erase(connected, items, whole_topics=[item for item in items if item.id not in paths])
     _show(args.output, items)
     if spared := len(_selected(listed, args.names)) - len(items):
-        warn([f"{spared} entries of another topic with the same name stay: give their ids to erase them"])
+        warn_harmless([f"{spared} entries of another topic with the same name stay: give their ids to erase them"])
     nothing = "Nothing was erased." if missing.noted() else "The trash is empty."
     _conclude(args.output, args.execute, "Erased." if items else nothing)
     return 0
@@ -208,6 +208,6 @@ def empty(argv: list[str]) -> int:
 
 def _conclude(output: str, executed: bool, result: str) -> None:
     if not executed:
-        warn(["nothing was changed: add --execute to do this"])
+        warn_harmless(["nothing was changed: add --execute to do this"])
     elif output == "text":
         put(f"{result}\n")

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Sequence
 
 from odradek.io.base.text import shown
 from odradek.io.cli.shared.tables import table
-from odradek.io.cli.shared.terminal import put, warn, with_connection
+from odradek.io.cli.shared.terminal import put, warn_harmless, with_connection
 from odradek.io.client import missing
 from odradek.io.client.coverage import Vanished
 from odradek.io.tools.formats.jsonlines import row_line
@@ -65,4 +65,4 @@ def show_errors(errors: Iterable[object]) -> int:
 
 def show_vanished(vanished: Vanished) -> None:
     """Warn of a topic or a group that is left out, because it was deleted while the command worked on it."""
-    warn([shown(str(vanished))])
+    warn_harmless([shown(str(vanished))])

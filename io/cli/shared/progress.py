@@ -76,7 +76,7 @@ class StatusLine:
         """Print a line on standard output."""
         print(text, file=self._results, flush=True)
 
-    def warn(self, text: str) -> None:
+    def warn_harmless(self, text: str) -> None:
         """Print a line on standard error."""
         print(text, file=sys.stderr)
 

@@ -15,7 +15,7 @@ from urllib.parse import urlsplit
 
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.cli.shared.target import REGISTRY_VARIABLE, Registry
-from odradek.io.cli.shared.terminal import Parser, client_for, target_of, warn
+from odradek.io.cli.shared.terminal import Parser, client_for, target_of, warn_harmless
 from odradek.io.client import Client
 from odradek.io.client.errors import ClientError
 
@@ -132,7 +132,7 @@ def inherit_login(registry: RegistryClient, connect: Callable[[], Client]) -> No
                     return partial(authorization, cluster)
             except ClientError as error:
                 why = str(error)
-        warn([f"{registry.url} does not get the login to {cluster.cluster_name}: {why}."])
+        warn_harmless([f"{registry.url} does not get the login to {cluster.cluster_name}: {why}."])
         return None
 
     registry.on_challenge = on_challenge

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 from odradek.core.config.schemas import REGISTRY_URL
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.broker.startup.start_options import PORT_MAX
-from odradek.io.cli.shared.terminal import Parser, int_range, run, warn
+from odradek.io.cli.shared.terminal import Parser, int_range, run, warn_harmless
 from odradek.io.cli.start.cluster_dev import watch
 from odradek.io.cli.start.dev_control import ResetControl, request_reset
 from odradek.io.cli.start.local_brokers import add_options, new_brokers, nodes_of, owning, showing_warnings
@@ -107,7 +107,7 @@ def _serve(args: argparse.Namespace, stack: ExitStack) -> None:
         if not args.data_dir:
             control = stack.enter_context(closing(ResetControl(nodes_of(brokers)[0], reset)))
     except OSError as error:
-        warn([f"odradek dev --reset will not work: {error}"])
+        warn_harmless([f"odradek dev --reset will not work: {error}"])
     kept = f"the data stays in {args.data_dir}" if args.data_dir else "the data is then removed"
     provide(declared, brokers.bootstrap_servers, registry.url)
     if args.ready_json:
@@ -126,7 +126,7 @@ def _admit_own_services(nodes: Sequence[Broker]) -> None:
     """The registry, the console and the nodes do not log in. So an authorizer that admits nobody would stop them."""
     config = nodes[0].config
     if config.get("authorizer.class.name") and not config.keys() & {"super.users", "allow.everyone.if.no.acl.found"}:
-        warn([f"super.users is not set, so it is {ANONYMOUS}: ACLs restrict only clients that log in."])
+        warn_harmless([f"super.users is not set, so it is {ANONYMOUS}: ACLs restrict only clients that log in."])
         for node in nodes:
             node.config["super.users"] = ANONYMOUS
 

@@ -19,7 +19,7 @@ from odradek.io.broker.startup.client_listener import apply_address_options
 from odradek.io.broker.startup.start_options import PORT_MAX, Defaults, add_start_options, settings_of
 from odradek.io.broker.startup.starter_warnings import abridged
 from odradek.io.cli.shared.target import properties_in
-from odradek.io.cli.shared.terminal import int_range, warn
+from odradek.io.cli.shared.terminal import int_range, warn_harmless
 from odradek.io.testing import Broker, Cluster, SettingWarning
 
 NODES_MAX = 9
@@ -57,7 +57,7 @@ def new_brokers(args: argparse.Namespace, defaults: Mapping[str, str]) -> Broker
         return new_cluster(args, defaults)
     config = _checked_settings(args, defaults, ports=1)
     if args.port == 0 and "listeners" in config:  # A `Broker` without a port would take the one of that setting.
-        warn(apply_address_options(config, "127.0.0.1:0", None))
+        warn_harmless(apply_address_options(config, "127.0.0.1:0", None))
     broker = Broker(config=config, home=os.path.join(args.data_dir, "node-1") if args.data_dir else None)
     if args.port is None:
         broker.use_default_port(args.default_port)
@@ -88,7 +88,7 @@ def showing_warnings() -> Iterator[None]:
     with warnings.catch_warnings(record=True) as caught:
         warnings.simplefilter("always", SettingWarning)
         yield
-    warn(dict.fromkeys(str(warning.message) for warning in caught))
+    warn_harmless(dict.fromkeys(str(warning.message) for warning in caught))
 
 
 class HazardPrinter:
@@ -101,7 +101,7 @@ class HazardPrinter:
         printed = len(self._lines)
         self._lines = abridged([*self._lines, *(hazard for node in nodes for hazard in node.hazards())])
         with suppress(OSError):
-            warn(self._lines[printed:])
+            warn_harmless(self._lines[printed:])
 
 
 def _checked_settings(args: argparse.Namespace, defaults: Mapping[str, str], ports: int) -> dict[str, str]:

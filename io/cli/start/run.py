@@ -17,7 +17,7 @@ from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.paths import exists
 from odradek.io.base.processes import processes
 from odradek.io.cli.shared.target import BROKERS_VARIABLE, SECURITY
-from odradek.io.cli.shared.terminal import Parser, run, warn
+from odradek.io.cli.shared.terminal import Parser, run, warn_harmless
 from odradek.io.cli.start.local_brokers import (
     HazardPrinter,
     add_options,
@@ -97,11 +97,13 @@ def _run_with_brokers(command: list[str], args: argparse.Namespace, declared: De
         print_ready(ready_json(brokers, **({"schema_registry_url": url} if url else {})))
     began = time.time()
     code = _execute(command, _environment(brokers.bootstrap_servers, url))
-    warn(f"a broker ended before the command: {node.last_words()}" for node in nodes if node.exit_code is not None)
+    warn_harmless(
+        f"a broker ended before the command: {node.last_words()}" for node in nodes if node.exit_code is not None
+    )
     if code is None:
         return NOT_EXECUTABLE
     if not any(exists(path) for path in first_client_files):
-        warn([NO_CLIENT.format(brokers.bootstrap_servers)])
+        warn_harmless([NO_CLIENT.format(brokers.bootstrap_servers)])
     elif code not in (0, INTERRUPTED) and (lines := brokers.report(began)):
         with suppress(OSError):
             print("Kafka, while the command ran:", *lines, sep="\n  ", file=sys.stderr)
@@ -125,7 +127,7 @@ def _stop(brokers: Broker | Cluster) -> None:
     try:
         brokers.stop()
     except BrokerFailed as error:
-        warn([str(error)])
+        warn_harmless([str(error)])
 
 
 def _environment(brokers: str, registry_url: str | None) -> dict[str, str]:

@@ -9,7 +9,7 @@ import os
 
 from odradek.io.base.parent import end_with_parent
 from odradek.io.broker.startup.ready import ready_line
-from odradek.io.cli.shared.terminal import discard_output, warn
+from odradek.io.cli.shared.terminal import discard_output, warn_harmless
 from odradek.io.testing import Broker, Cluster
 from odradek.io.testing import declared as set_up
 from odradek.io.tools.apply.declarations import Declared
@@ -37,7 +37,7 @@ def print_ready(*lines: str) -> None:
 
 def provide(declared: Declared, brokers: str, registry_url: str | None = None) -> None:
     """Create the declared schemas, topics and records, and print the warnings. Raises `Failed`."""
-    set_up.provide(declared, brokers, registry_url, warn)
+    set_up.provide(declared, brokers, registry_url, warn_harmless)
 
 
 def ready_json(brokers: Broker | Cluster, **urls: str) -> str:

@@ -198,7 +198,7 @@ def read_logs[R: LogReader](
         attainable_bytes = int(received_bytes * ROUND_S / max(monotonic() - began_at, 0.001))
         round_bytes = min(attainable_bytes, GROWTH_MAX * response_bytes * leader_count, ROUND_BYTES_MAX)
         while fetcher.skipped:
-            reporter.warn(f"odradek: {fetcher.skipped.pop(0)}")
+            reporter.warn_harmless(f"odradek: {fetcher.skipped.pop(0)}")
         if positions != before or errors or fetcher.throttled:
             moved_at = monotonic()
         is_stuck = monotonic() - moved_at > 2 * client.patience_s

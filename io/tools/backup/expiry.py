@@ -54,7 +54,7 @@ def check_expiry(
             "-c retention.ms=-1, or pass --allow-expired. Nothing was changed"
         )
     for name in shortened:
-        target.reporter.warn(
+        target.reporter.warn_harmless(
             f"Warning: topic {name} has records that are older than its retention and will be deleted: to keep them, "
             "restore with -c retention.ms=-1."
         )

@@ -114,7 +114,7 @@ def planned(lost: LostCluster, choice: Choice, acls: bool, reporter: Reporter) -
     saved = lost.manifest(choice.groups, is_whole)
     manifest, logs = wanted(saved, choice), {}
     for warning in dropped_dead_letters(saved, manifest, choice):
-        reporter.warn(warning)
+        reporter.warn_harmless(warning)
     for name, topic in manifest.topics.items():
         reporter.show(f"reading the backup of {name}")
         logs[name] = lost.logs(topic.folder, name)
@@ -252,6 +252,10 @@ def _add_users(target: Target, credentials: Collection[UserScramCredentialRecord
             with target.entry(f"user {credential.name}"):
                 import_credential(target.client, credential)
                 if target.existing_topics:
-                    target.reporter.warn(f"Warning: user {shown(credential.name)} was missing, and can log in again.")
+                    target.reporter.warn_harmless(
+                        f"Warning: user {shown(credential.name)} was missing, and can log in again."
+                    )
     if kept:
-        target.reporter.warn(f"Users that exist in this cluster keep their passwords: {', '.join(sorted(kept))}")
+        target.reporter.warn_harmless(
+            f"Users that exist in this cluster keep their passwords: {', '.join(sorted(kept))}"
+        )

@@ -83,7 +83,9 @@ def take_over(
                 path = log_path(home, topics[name].folder, number)
                 topics[name].logs[number] = _taken_over(partition, old, logs[partition], path)
         elif old.error is None and partition.topic not in vanished:  # The copy reports a partition that has failed.
-            reporter.warn(f"odradek: {partition} has lost records since {earlier.home} was made: it is saved anew")
+            reporter.warn_harmless(
+                f"odradek: {partition} has lost records since {earlier.home} was made: it is saved anew"
+            )
     return topics
 
 
@@ -102,7 +104,7 @@ def _intact_log(
     with suppress(OSError):
         if all(has_checksum(file, part) for file, part in files):
             return _OldLog(old, files)
-    reporter.warn(f"odradek: {partition} is damaged in {earlier.home}: it is saved anew")
+    reporter.warn_harmless(f"odradek: {partition} is damaged in {earlier.home}: it is saved anew")
     return None
 
 

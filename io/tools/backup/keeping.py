@@ -52,7 +52,7 @@ def keepable(target: Target, manifest: Manifest, keep_offsets: bool) -> list[str
     tried = alter_mirrors(connected, [MirrorChange(name=name, operation=RESET) for name in missing if keep_offsets])
     denied = [name for name, error in tried.errors.items() if is_denied(error)]
     if denied:
-        target.reporter.warn(f"Warning: {len(denied)} topics cannot keep their offsets: {tried[denied[0]]}")
+        target.reporter.warn_harmless(f"Warning: {len(denied)} topics cannot keep their offsets: {tried[denied[0]]}")
     return [*begun, *(name for name in tried if name not in denied)]
 
 

@@ -185,7 +185,9 @@ def without_own_settings(connected: Client, manifest: Manifest, reporter: Report
     error = create_topics(connected, named[:1], partitions=1, replicas=1, configs=own, dry=True)[named[0]]
     if error is None or "Unknown topic config name" not in str(error):
         return manifest
-    reporter.warn(f"this cluster has no setting {' or '.join(own)}: {len(named)} topics are restored without it")
+    reporter.warn_harmless(
+        f"this cluster has no setting {' or '.join(own)}: {len(named)} topics are restored without it"
+    )
     topics = {
         name: topic._replace(configs={key: text for key, text in topic.configs.items() if key not in own})
         for name, topic in manifest.topics.items()
@@ -278,7 +280,9 @@ class _LoadingTopic:
         """Prepare a topic that the user has created in advance. It gets its own settings back afterwards."""
         if not self._final:
             self._final = {key: self._present.get(key, self._saved.get(key)) for key in self._loading}
-            self._target.reporter.warn(f"Warning: no restore has begun topic {self._name}, but --resume fills it.")
+            self._target.reporter.warn_harmless(
+                f"Warning: no restore has begun topic {self._name}, but --resume fills it."
+            )
             change_configs(self._target.client, TOPIC, self._name, self._loading)
 
     def finish(self) -> None:

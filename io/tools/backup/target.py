@@ -216,17 +216,21 @@ class Target:
     def _write_acls(self, rules: SavedRules) -> int:
         copy = AclCopy(self.client, rules.acls)
         if self.existing_topics and (missing := [describe(acl) for acl in rules.acls if acl not in copy.present]):
-            self.reporter.warn(f"Warning: this creates ACLs that may have been revoked since: {listed(missing)}")
+            self.reporter.warn_harmless(
+                f"Warning: this creates ACLs that may have been revoked since: {listed(missing)}"
+            )
         copy.create()
         self.errors += map(shown, copy.errors)
         for warning in copy.warnings:
-            self.reporter.warn(f"Warning: {shown(warning)}")
+            self.reporter.warn_harmless(f"Warning: {shown(warning)}")
         return len(rules.acls) - len(copy.errors) - len(copy.warnings)
 
     def _missing[K, V](self, saved: Mapping[K, V], present: Mapping[K, object], owner: str, noun: str) -> dict[K, V]:
         """Return the saved values that the cluster lacks, and warn of those in which it differs."""
         if changed := [f"{key}={present[key]}" for key in saved if key in present and present[key] != saved[key]]:
-            self.reporter.warn(f"Warning: {shown(owner)} keeps its {named(noun, changed)}, in place of what was saved")
+            self.reporter.warn_harmless(
+                f"Warning: {shown(owner)} keeps its {named(noun, changed)}, in place of what was saved"
+            )
         return {key: value for key, value in saved.items() if key not in present}
 
     @contextmanager

@@ -80,7 +80,7 @@ class Execution:
         return list(coverage.vanished.values())
 
     def _coverage(self, topics: Iterable[str]) -> Coverage:
-        return Coverage(self._client, topics, lambda vanished: self._status.warn(f"Warning: {vanished}"))
+        return Coverage(self._client, topics, lambda vanished: self._status.warn_harmless(f"Warning: {vanished}"))
 
     def _move(self, changes: Sequence[Change], per_broker: int) -> None:
         done, copied, total = 0, 0, sum(change.copied for change in changes)
@@ -117,7 +117,7 @@ class Execution:
             self._status.show(line)
             if not self._status.visible and monotonic() - reported_at >= REPORT_S:
                 reported_at = monotonic()
-                self._status.warn(f"Waiting: {line}.")
+                self._status.warn_harmless(f"Waiting: {line}.")
             sleep(pause)
             pause = min(1.5 * pause, LOOK_S_MAX)
         self._status.show("")

@@ -91,7 +91,9 @@ class Throttle:
             if present:
                 self._replaced[int(node)] = present
                 values = " and ".join(f"{key}={value}" for key, value in present.items())
-                self._reporter.warn(f"Warning: broker {node} has {values}: set that again if this command is killed.")
+                self._reporter.warn_harmless(
+                    f"Warning: broker {node} has {values}: set that again if this command is killed."
+                )
 
 
 class _Lists:

@@ -53,7 +53,9 @@ class GroupLock:
     def __enter__(self) -> GroupLock:
         try:
             if (refusal := self._join()) is not None:
-                self._reporter.warn(f"Warning: a second replay at the same time would send letters twice: {refusal}")
+                self._reporter.warn_harmless(
+                    f"Warning: a second replay at the same time would send letters twice: {refusal}"
+                )
         except BaseException:
             self._member_client.close()
             raise
@@ -84,7 +86,7 @@ class GroupLock:
                 refusals = 0
                 if monotonic() - reported_at >= REMINDER_S:
                     reported_at = monotonic()
-                    self._reporter.warn(f"Waiting for another replay that uses the group {shown(self.name)}.")
+                    self._reporter.warn_harmless(f"Waiting for another replay that uses the group {shown(self.name)}.")
             else:
                 try:
                     self._member.join()

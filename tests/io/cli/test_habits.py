@@ -56,7 +56,7 @@ def test_the_credentials_of_the_current_profile_go_to_no_other_cluster(odradek, 
 def test_an_empty_variable_for_the_brokers_is_reported_if_it_would_have_decided(odradek, prod, monkeypatch):
     warnings = []
     odradek.ok("profile", "use", "prod")
-    monkeypatch.setattr("odradek.io.cli.shared.terminal.warn", warnings.extend)
+    monkeypatch.setattr("odradek.io.cli.shared.terminal.warn_harmless", warnings.extend)
     reached()
     monkeypatch.setenv("ODRADEK_BROKERS", "")
     reached("-b", "127.0.0.1:2")
