@@ -319,12 +319,12 @@ def test_a_reset_in_the_middle_of_a_reading_is_not_charted_as_consumption(world,
     topic(world.client, "overtaken", numbered(300))
     world.client.commit("overtaker", {partition: 0})
 
-    def reset_and_read_logs(client, *more):
+    def reset_and_read_logs(client, *more, **options):
         """A reading has its groups' offsets by the time that it reads the logs."""
         if client is own:
             tool.commit("overtaker", {partition: 200})
             sleep(0.05)  # The age of a note is in whole milliseconds.
-        return read_logs(client, *more)
+        return read_logs(client, *more, **options)
 
     monkeypatch.setattr(reading, "_read_logs", reset_and_read_logs)
     with world.connect() as own, world.connect() as tool:
