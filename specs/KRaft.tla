@@ -39,7 +39,7 @@ CONSTANTS
     Voters,
     None,
     Runners,    \* the small model: voters that may campaign
-    Bug,        \* "none", or the row of the table of known bugs that is planted
+    Bug,        \* "none", or the name of a planted bug, which removes the guard that mentions it
     Acts,       \* the small model: what may happen, of "log", "write", "miss", "resign", "full", "snapshot", "wipe", "shorten"; the other actions are always on
     MaxEpoch, MaxLen, MaxCrashes   \* bounds of the small model
 

@@ -41,7 +41,7 @@ CONSTANTS
     First,      \* the voters at the beginning
     Runners,    \* the small model: replicas that may be elected
     Acts,       \* the small model: what may happen, of "add", "remove", "update", "lose", "crash", "hear", "recover", "convert", and the rest
-    Bug,        \* "none", or the row of the table of known bugs that is planted
+    Bug,        \* "none", or the name of a planted bug, which removes the guard that mentions it
     MaxEpoch, MaxLen    \* bounds of the small model
 
 VARIABLES

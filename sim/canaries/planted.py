@@ -2,7 +2,8 @@
 one safeguard from the core by replacing a function in this process.
 
 This file also has the bugs of a single node; `clusters.py` has those that need several nodes, and `hunt.py` searches
-for them. The ids are those of the table of known bugs, or continue its numbering.
+for them. An id is only a short name for `sim canaries --only`. Each canary says what goes wrong, and which rules must
+notice it.
 
 Invariant: nothing here is reachable from production code, and `planted` restores everything.
 """

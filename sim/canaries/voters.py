@@ -1,4 +1,5 @@
-"""This module plants bugs of a quorum with changing voters (the Q entries of the table of known bugs).
+"""This module plants bugs of a quorum with changing voters (KIP-853), such as KAFKA-17332 (Q4), KAFKA-14077
+(Q8) and KAFKA-17067 (Q13).
 
 They are hunted in runs that are checked against the specification KRaftReconfig, because most of them remove one guard
 of an action.

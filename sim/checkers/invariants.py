@@ -1,6 +1,6 @@
 """This module checks the invariants of a node after each of its steps.
 
-It only reads the node's attributes. Each rule is named as in the specification or the table of known bugs.
+It only reads the node's attributes. A rule that a specification in `specs/` also states has the same name there.
 """
 
 from collections.abc import Iterable

@@ -22,7 +22,7 @@ TOOK_EFFECT: Final = "fault took effect: "
 
 
 class Violation(Exception):
-    """A rule does not hold.  `rule` is its name in the specification or the table of known bugs."""
+    """A rule does not hold.  `rule` is its name, which is that in `specs/` if a specification states it."""
 
     def __init__(self, rule: str, what: str, known_limit: KnownLimit | None = None) -> None:
         super().__init__(f"{rule}: {what}")

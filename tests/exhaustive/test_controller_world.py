@@ -1,8 +1,7 @@
 """The controller among brokers that crash and learn of changes late; and that the simulation notices a missing
 safeguard.
 
-Published bugs of Kafka's controller are planted one at a time (rows of the table of known bugs).  Each is found by
-name.
+Published bugs of Kafka's controller are planted one at a time.  Each is found by name.
 """
 
 from random import Random
@@ -98,10 +97,15 @@ def eligible_for_ever(patch: Patch) -> None:
 
 
 BUGS = (
+    # AlterPartition must name the current partition epoch (KIP-497).
     Bug("R13", any_partition_epoch, ("CandidateCompleteness",)),
+    # KIP-841, KAFKA-13916: a fenced replica does not join the ISR.
     Bug("R14", fenced_replicas_join, ("FencedNotInIsr", "CandidateCompleteness")),
+    # KIP-903, KAFKA-14617: a restarted replica does not join the ISR through an old request.
     Bug("R15", any_process_joins, ("CandidateCompleteness",)),
+    # KIP-966: the last member of the ISR is not trusted after an unclean shutdown.
     Bug("R16", the_last_replica_stands, ("CandidateCompleteness",)),
+    # KAFKA-18106: the registration after an unclean shutdown changes leaders and ISRs.
     Bug("R21", coming_back_changes_nothing, ("FencedNotInIsr", "OneLeaderPerEpoch", "CandidateCompleteness")),
     Bug("KIP-966", eligible_for_ever, ("ElrOnlyBelowMinIsr", "CandidateCompleteness")),
 )

@@ -1,7 +1,7 @@
 """These tests plant published bugs of Raft and KRaft, one at a time. The random walk must find each bug by name, and
 only when it is planted.
 
-Each test removes the safeguard against one entry in the table of known bugs.
+Each test removes one safeguard. The comment above its row gives the Kafka issue, or the rule that it breaks.
 """
 
 from typing import Any
@@ -136,20 +136,34 @@ HASTE = {"nodes": 5, "observers": 2, "admin": 100.0, "resigns": 2.0, "crashes": 
 """Voters are changed all the time, even when a leader has just begun."""
 
 BUGS = (
+    # A vote is on disk before the reply is sent (Raft, figure 2).
     Bug("Q1", vote_not_persisted, ("VotePersistedBeforeReply", "OneVotePerEpoch", "ElectedByMajority"), ROUGH),
+    # KAFKA-12619: a leader commits only with a record of its own epoch (Raft §5.4.2).
     Bug("Q2", old_epochs_committed, ("NeverCommitOldEpochDirectly",), ROUGH),
+    # KAFKA-10533: a follower flushes before its next fetch.
     Bug("Q3", fetch_without_flush, ("HwMajority",), ROUGH),
+    # KAFKA-10527: a restarted leader does not lead again in the same epoch.
     Bug("Q5", leader_again_after_restart, ("NotLeaderAfterRestartSameEpoch",), ROUGH),
+    # KAFKA-12460: nothing below the high watermark is truncated.
     Bug("Q6", cut_below_the_high_watermark, ("NoTruncateBelowHw",), {"forge": 0.01}),
+    # KAFKA-15489: a leader that a majority no longer fetches from resigns.
     Bug("Q7", no_check_quorum, ("StaleLeaderResigns",), {"partitions": 1.0, "isolate_leader": 1.0}),
+    # KAFKA-14077, KIP-853: a voter that has lost its disk neither counts nor votes.
     Bug("Q8-log", directory_ids_not_compared, ("HwMajority", "OnlyVotersElectOrCount"), {"wipes": 0.5}),
     Bug("Q8-vote", wiped_voter_votes, ("NewDirIsNewVoter",), {"wipes": 0.5, "crashes": 1.0}),
+    # The voters change only after the leader has committed in its own epoch (KIP-853).
     Bug("Q9", reconfigure_before_own_commit, ("QuorumsIntersect",), HASTE, 12),
+    # At most one change of the voters is uncommitted (KIP-853).
     Bug("Q10", two_changes_at_once, ("AtMostOneUncommittedConfig",), {"admin": 10.0, "observers": 2}),
+    # KAFKA-17067: only a voter becomes a candidate.
     Bug("Q13", non_voter_campaigns, ("OnlyVotersElectOrCount",), {"observers": 2, "crashes": 1.0}),
+    # KAFKA-17333: a leader becomes active only when it has caught up with its log.
     Bug("Q14", told_before_caught_up, ("ActiveOnlyAtLeo",), ROUGH),
+    # Logs are compared by their last epoch, and only then by their length (Raft §5.4.1).
     Bug("Q18", longest_log_wins, ("LeaderCompleteness",), STALE_TAILS, 60),
+    # A vote counts once, and only in its own epoch.
     Bug("Q19", doubled_votes_count, ("ElectedByMajority",), {"double": 0.3, "nodes": 5, "crashes": 1.0}),
+    # KIP-996: the follower of a live leader grants no pre-vote, and a pre-vote begins no epoch.
     Bug("Q20-live", pre_vote_while_following, ("NoDisruptionByIsolatedVoter",), FLAPS),
     Bug("Q20-epoch", pre_vote_begins_an_epoch, ("PreVoteChangesNothing",), ROUGH),
 )

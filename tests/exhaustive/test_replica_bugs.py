@@ -1,10 +1,10 @@
 """These tests plant published bugs of Kafka's replication, one at a time. The random walk must find each bug by name,
 and only when it is planted.
 
-Each test removes the safeguard against one entry in the table of known bugs.
+Each test removes one safeguard. The comment above its row gives the Kafka issue, or the rule that it breaks.
 
-Not here: R5 (KAFKA-7164), which cannot be planted: a follower validates at every fetch and keeps no memory of having
-done so.  R7 (KAFKA-9338): a fetch session keeps a partition's position and epoch as one value, and a leader refuses a
+Not here: KAFKA-7164, which cannot be planted: a follower validates at every fetch and keeps no memory of having done
+so.  Nor KAFKA-9338: a fetch session keeps a partition's position and epoch as one value, and a leader refuses a
 fetch without an epoch.  That a leader counts no fetch of a process that was replaced, the other half of R15, is missed
 too rarely for walks of this length; `test_leader` asks for it directly.
 """
@@ -78,20 +78,35 @@ SLOW = LOSSES | {"crashes": 0.5, "alter_ms": (600,), "delay_ms": (0.5, 40), "mur
 """Messages that are on their way for longer than a process runs."""
 
 BUGS = (
+    # KIP-101: a follower truncates by leader epochs, not to its high watermark.
     Bug("R1", as_among_nodes("R1"), ("CandidateCompleteness",), FLAPS),
+    # KIP-279, KAFKA-6361: the leader responds with its largest epoch up to the requested one.
     Bug("R2", as_among_nodes("R2"), ("LogMatching", "CandidateCompleteness", "Converges"), FLAPS),
+    # KIP-320, KAFKA-7395: a fetch is fenced by its leader epoch.
     Bug("R3", as_among_nodes("R3"), ("FetchFenced",), FLAPS | {"learn_ms": (1, 80), "nodes": 3}),
+    # KAFKA-7128: a replica joins the ISR only beyond the start of the leader's epoch.
     Bug("R4", as_among_nodes("R4"), ("CandidateCompleteness",), FLAPS | {"fences": 10.0}),
+    # KAFKA-14704: a follower truncates before it takes over the high watermark.
     Bug("R8", as_among_nodes("R8"), ("ConsistentRead", "ToldStable"), TAILS),
+    # KAFKA-10706: a truncation at the end of the log cuts the epoch cache too.
     Bug("R10", as_among_nodes("R10"), ("TruncationTerminates",), FLAPS),
+    # KIP-497: while a change of the ISR is pending, the high watermark waits for both sets.
     Bug("R12", as_among_nodes("R12"), ("CandidateCompleteness",), FENCES),
+    # AlterPartition must name the current partition epoch (KIP-497).
     Bug("R13", partition_epoch_not_compared, ("QuorumSuperset",), FENCES | {"learn_ms": (80,), "alter_ms": (300,)}),
+    # KIP-841, KAFKA-13916: a fenced replica does not join the ISR.
     Bug("R14", fenced_replica_joins, ("FencedNotInMultiIsr",), FENCES),
+    # KIP-903, KAFKA-14617: a restarted replica does not join the ISR through an old request.
     Bug("R15", replaced_replica_joins, ("CandidateCompleteness",), SLOW),
+    # KIP-966: the last member of the ISR is not trusted after an unclean shutdown.
     Bug("R16", last_replica_stays, ("CandidateCompleteness",), LOSSES | {"fences": 5.0}),
+    # KAFKA-15021: the high watermark does not wait for a replica that may not join the ISR.
     Bug("R18", as_among_nodes("R18"), ("WriteResolved",), {"stops": 2.0}),
+    # KAFKA-13207, KAFKA-7786: a follower drops a stale fetch response.
     Bug("R19", as_among_nodes("R19"), ("FencedByNewerEpoch", "TruncationTerminates"), FLAPS | {"delay_ms": (100,)}),
+    # A write with acks=all is not acknowledged while the ISR is below min.insync.replicas.
     Bug("R20", as_among_nodes("R20"), ("NoLossBelowMinIsrFailures",), ALONE),
+    # KAFKA-18106: the registration after an unclean shutdown changes leaders and ISRs.
     Bug("R21", registration_changes_nothing, ("OneLeaderPerEpoch", "CandidateCompleteness"), LOSSES),
 )
 

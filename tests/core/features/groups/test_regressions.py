@@ -1,11 +1,11 @@
-"""Published bugs, by their numbers in the list of known bugs."""
+"""Published bugs of classic groups. A test names its Kafka issue, or else states the rule that was broken."""
 
 from typing import Any
 
 from odradek.core.errors import ErrorCode
 
 
-def test_g6_a_commit_delayed_past_a_rebalance_is_fenced_by_its_generation(lab: Any) -> None:
+def test_a_commit_delayed_past_a_rebalance_is_fenced_by_its_generation(lab: Any) -> None:
     (first, second), generation = lab.stable(2)
     lab.commit({("t", 0): 10}, first, generation)
     lab.join(member=second, topics=("other",))
@@ -17,7 +17,7 @@ def test_g6_a_commit_delayed_past_a_rebalance_is_fenced_by_its_generation(lab: A
     assert lab.offsets() == {("t", 0): 20}
 
 
-def test_g7_a_member_that_dies_between_join_and_sync_does_not_stall_the_group(lab: Any) -> None:
+def test_a_member_that_dies_between_join_and_sync_does_not_stall_the_group(lab: Any) -> None:
     # KAFKA-9752, KAFKA-12890: its heartbeats could even go on while it never syncs.
     first = lab.joined(rebalance_ms=20_000).member_id
     second = lab.join(rebalance_ms=20_000)
@@ -33,7 +33,7 @@ def test_g7_a_member_that_dies_between_join_and_sync_does_not_stall_the_group(la
     assert (body.generation_id, body.leader) == (3, follower)
 
 
-def test_g7_a_follower_that_never_syncs_is_removed_from_a_stable_group(lab: Any) -> None:
+def test_a_follower_that_never_syncs_is_removed_from_a_stable_group(lab: Any) -> None:
     first = lab.joined(rebalance_ms=20_000).member_id
     second = lab.join(rebalance_ms=20_000)
     lab.join(member=first, rebalance_ms=20_000)
@@ -49,7 +49,7 @@ def test_g7_a_follower_that_never_syncs_is_removed_from_a_stable_group(lab: Any)
     assert lab.heartbeat(first, 2) == ErrorCode.REBALANCE_IN_PROGRESS
 
 
-def test_g10_of_two_members_with_one_static_id_the_older_is_fenced(lab: Any) -> None:
+def test_of_two_members_with_one_static_id_the_older_is_fenced(lab: Any) -> None:
     # KIP-345, KAFKA-8225: the old instance comes back after the new one took its place.
     (old,), generation = lab.stable(instances=("i",))
     new = lab.joined(instance="i", version=5).member_id
@@ -59,7 +59,7 @@ def test_g10_of_two_members_with_one_static_id_the_older_is_fenced(lab: Any) -> 
     assert list(lab.shard.groups["g"].members) == [new]
 
 
-def test_g10_the_fence_holds_after_a_fail_over(lab: Any) -> None:
+def test_the_fence_holds_after_a_fail_over(lab: Any) -> None:
     (old,), generation = lab.stable(instances=("i",))
     new = lab.joined(instance="i", version=5).member_id
     lab.fail_over(snapshot=True)
