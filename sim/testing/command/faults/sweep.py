@@ -30,7 +30,7 @@ from odradek.sim.testing.command.profile.error_paths import revealed_by
 from odradek.sim.testing.command.profile.pacing import POLL_S, Pacer
 from odradek.sim.testing.command.profile.profile import ErrorPath, Profile, kind_of, moment_of
 from odradek.sim.testing.command.profile.progress import Progress
-from odradek.sim.testing.command.verdict.survival import STILL_RETRYING, UNCHECKED, tolerated_rules
+from odradek.sim.testing.command.verdict.survival import FEW_INPUTS, NO_RECOVERY_SEEN, STILL_RETRYING, tolerated_rules
 from odradek.sim.testing.judging.judge import Judge, is_missing
 from odradek.sim.testing.judging.model import Assessment, Judged, ServiceTest
 from odradek.sim.testing.observing import observed
@@ -174,7 +174,7 @@ class Sweep:
         self._unsent.extendleft(reversed(share[split:]))
         rules = {STILL_RETRYING} if strike.is_still_retrying else set()
         if len(met) < inputs_needed(first_fault):
-            rules.add(UNCHECKED)  # An unchecked cell of a sweep is repeated in a run of its own, with more inputs.
+            rules.add(FEW_INPUTS)
         if strike.has_struck:
             self.struck[fault.trigger, fault.kind] = rules
         if len(self._faults) == 1 and not self._unsent:
@@ -189,7 +189,7 @@ class Sweep:
         prober = Prober(self._run, self._judge, self._unsent, partial(self._play_probe, fault, rules))
         recovery = await prober.probe(first_fault.trigger, has_given_up, is_patient=len(self._faults) == 1)
         if recovery is Recovery.UNDECIDED and self._may_go_on:
-            rules.add(UNCHECKED)
+            rules.add(NO_RECOVERY_SEEN)
         if recovery is Recovery.NOT_RECOVERED:
             self.unrecovered = self._failure_to_recover(describe(fault), prober)
         return recovery is Recovery.RECOVERED

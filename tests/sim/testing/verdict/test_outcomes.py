@@ -280,7 +280,9 @@ def test_only_a_run_that_has_compared_an_output_earns_an_ok(status, cell, code):
 
     survival.add(0, result_of(judge, run)._replace(struck={("delivery", "kill"): set()}))
 
-    assert survival.lines()[-1].split()[1] == cell
+    _, _, row, *explanation = survival.lines()
+    assert row.split()[1] == cell
+    assert ("--retries" in "".join(explanation)) == (cell == "unchecked")
     assert verdict(judge, run)[0] == code
 
 
