@@ -422,7 +422,7 @@ class Observation(NamedTuple):
     redelivered: frozenset[int] = frozenset()
     """The inputs that the service has received more than once."""
     queues: frozenset[Target] = frozenset()
-    """The targets from which the service takes items again, such as an outbox or a topic for retries."""
+    """The targets from which the system takes items again: an outbox, or a topic to which a service subscribes."""
     unconfirmed: dict[int, Location] = {}  # noqa: RUF012 - it is never changed
     """The requests that got no response, or one with an error. Each must have all of its effects, or none."""
     unseen: dict[str, Unseen] = {}  # noqa: RUF012 - it is never changed

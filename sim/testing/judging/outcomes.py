@@ -20,7 +20,7 @@ from typing import Final
 from odradek.sim.testing.judging.fields import IDENTIFIER, field_label, grouped
 from odradek.sim.testing.judging.model import REFUSED_WITH, Difference, Judged, Kind, Observation, Outcome, Role, Target
 from odradek.sim.testing.judging.origins import Orphans
-from odradek.sim.testing.judging.roles import DESCRIBES_ERRORS, NOTIFICATIONS
+from odradek.sim.testing.judging.roles import DESCRIBES_ERRORS
 from odradek.sim.testing.judging.summaries import UNDER_WAY, Summary, label_of, meanings
 from odradek.sim.testing.judging.usual import Result, Usual
 from odradek.sim.testing.observing.observed import DUPLICATE, LOSS, NEW_OUTCOME
@@ -219,7 +219,7 @@ class RunOutcomes:
         if Judged(self._usual.outcome(result), Kind.NEW, result.is_confirmed).is_among(self._allowed):
             return True
         if not usual:
-            return self.roles[summary.target] != NOTIFICATIONS
+            return self._usual.roles.can_replace(summary.target, self._run)
         if summary.target.is_append_only:
             return bool(states) or "false" in meanings(summary.departures)
         words = {word for _, value in states for word in (value.lower(), *IDENTIFIER.findall(value.lower()))}

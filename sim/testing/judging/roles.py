@@ -49,6 +49,7 @@ BOOKKEEPING_TABLES: Final = {
     r"(?<![a-z])cache[ds]?(?![a-z])": CACHE,
 }
 NOTIFICATIONS: Final = Assignment(Role.OUTPUT, "but replaces no other one, since it may only notify or queue")
+SUBSCRIBED: Final = Assignment(Role.OUTPUT, "but no input ends there, since the system subscribes to it")
 
 
 class Roles:
@@ -80,6 +81,11 @@ class Roles:
         """Return whether the effects in a target may be part of an outcome."""
         return self.of(target, observation).role in (Role.OUTPUT, Role.DEAD_LETTERS)
 
+    def can_replace(self, target: Target, observation: Observation) -> bool:
+        """Return whether an effect in a target may stand in for the usual effects of its input."""
+        assignment = self.of(target, observation)
+        return assignment.reason == NAMED or not (assignment == NOTIFICATIONS or _is_passage(target, observation))
+
     def unused_names(self, role: Role) -> list[str]:
         """Return the names that the user has given this role, and that match nothing written without faults."""
         names = (name for name, own in self._named.items() if own is role)
@@ -109,6 +115,8 @@ class Roles:
             return Assignment(Role.DEAD_LETTERS, "by its name")
         if not is_read_again and (evidence := self._sign_of_dead_letters(target, observation.effects[target])):
             return Assignment(Role.DEAD_LETTERS, evidence)
+        if _is_passage(target, observation) and target.name not in self._exact_names:
+            return SUBSCRIBED
         is_call = target.is_append_only and not is_topic and not target.name.startswith("DELETE ")
         if target.name in self._exact_names or not (is_read_again or (is_call and Role.OUTPUT in self._named.values())):
             return Assignment(Role.OUTPUT)
@@ -143,6 +151,12 @@ def is_log_line(target: Target, effect: Fields) -> bool:
     is checked like any other, but never stands in for a missing one."""
     levels = (values[0].lower() for path, values in effect.items() if name_of(path).lower() in LOG_FIELDS)
     return bool(LOG_NAME.search(target.name)) or any(level in LOG_LEVELS for level in levels)
+
+
+def _is_passage(target: Target, observation: Observation) -> bool:
+    """Return whether a target is a topic in which an input only waits for its next reader. A cancellation is a result,
+    whoever reads it."""
+    return " " not in target.name and target in observation.queues and not COMPENSATION_NAME.search(target.name)
 
 
 def _describes_error(fields: Fields) -> bool:

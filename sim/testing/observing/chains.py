@@ -6,10 +6,10 @@ input went wrong. It works on a `History`, in which a `Followed` is a record wit
 is one write of a service, and a position is an index into the events of the run.
 """
 
-import re
 from typing import Final, NamedTuple
 
 from odradek.sim.testing.observing import observed
+from odradek.sim.testing.observing.detours import detour_of
 from odradek.sim.testing.observing.diagnosis import CHECK_SENDS, DEADLY, LOST, NO_ACKS, Diagnosis, Finding
 from odradek.sim.testing.observing.following import Action, Followed, History
 from odradek.sim.testing.observing.observed import is_route, program_of_life
@@ -33,7 +33,7 @@ class Step(NamedTuple):
 
 def failed_step(history: History, kind: str, source: Followed, target: str) -> Step:
     """Explain a loss or a duplicate in `target` that the judge has established for the input `source`."""
-    actions = _actions_on(history, target)
+    actions = history.actions_on(target)
     writers = {program_of_life(action.who) for action in actions}
     linked_topics = {history.links[action.target].topic for action in actions if action.target in history.links}
     chains = _chains(source)
@@ -41,10 +41,16 @@ def failed_step(history: History, kind: str, source: Followed, target: str) -> S
     # The step begins with the first record of the chain that a writer of the target has received. A record of a topic
     # that is known to cause the writes to this target is preferred.
     record = max(received, key=lambda record: record.topic in linked_topics, default=source)
+    diagnosis = Diagnosis(history)
     if kind == LOST and (skipped := _skipped_step(history, chains, writers, target)):
         return skipped
+    if kind == LOST and (detour := detour_of(history, record, target)):
+        # The detour may end with an equal copy in the record's own topic.
+        last = record if record.sends and record.sends[-1].position > detour[-1].sends[-1].position else detour[-1]
+        suspects = _receivers(history, last) or history.readers[last.topic]
+        finding = diagnosis.lost_on_detour(record, last, target)
+        return Step(finding, min(suspects) if len(suspects) == 1 else "", chains[record])
     suspects = writers & _receivers(history, record) or writers
-    diagnosis = Diagnosis(history)
     finding = diagnosis.established(kind, record, target)
     if kind == LOST and is_route(record.topic) and record.deliveries:
         finding = _explain_request(history, finding, actions)
@@ -65,16 +71,6 @@ def _skipped_step(
             if finding is not None and not record.deliveries:
                 return Step(finding._replace(kind=LOST), min(suspects) if len(suspects) == 1 else "", chains[record])
     return None
-
-
-def _actions_on(history: History, target: str) -> list[Action]:
-    """Return the writes of all services to a target. That is a topic, or a name such as `the table orders`, whose last
-    word is looked for in the names of the writes that are not Kafka sends, such as `insert into orders`."""
-    if target in history.actions:
-        return history.actions[target]
-    name = re.compile(rf'(^|[ ."`]){re.escape(target.rsplit(maxsplit=1)[-1])}($|[ "`])')
-    changes = [action for own, actions in history.actions.items() if name.search(own) for action in actions]
-    return [action for action in changes if action.written is None]
 
 
 def _chains(source: Followed) -> dict[Followed, list[Followed]]:

@@ -65,6 +65,7 @@ LIMITED_RETRIES: Final = (
 NO_ACKS: Final = (
     "Its producer has acks=0, so a send counts as successful even if no broker has the record. Set acks to all."
 )
+STAYS_PAUSED: Final = "Look for a partition that is paused and never resumed, or for a consumer that no longer polls."
 CHECK_SENDS: Final = "Check the result of every send, and do not go on past a record that was not written."
 
 
@@ -145,6 +146,33 @@ class Diagnosis:
                 return self._with_commit(finding, delivery, commit)
         return finding
 
+    def lost_on_detour(self, record: Followed, last: Followed, target: str) -> Finding:
+        """Explain an established loss of a record that a service has rightly passed on, in the end as `last`."""
+        finding = Finding(LOST, last, target, f"lacks an effect in {target} that it has without faults")
+        acknowledged = (send.location for send in reversed(last.sends) if send.location in last.copies)
+        partition, offset = location = next(acknowledged, None) or last.copies[-1]
+        deliveries = [delivery for delivery, locations in last.deliveries.items() if location in locations]
+        for delivery in reversed(deliveries):
+            if (commit := self._history.commit_past(last, delivery, (COMMIT_SENT, COMMIT))) is not None:
+                finding = self._with_commit(finding, delivery, commit)
+                text = f"It was passed on to {last.topic}, and received from there."
+                if finding.cause:
+                    return finding._replace(record=record, cause=f"{text} {finding.cause}")
+                hint = f"If a record may end in that topic, give --dead-letters {last.topic}."
+                return finding._replace(record=record, possibility=f"{text} {finding.possibility} {hint}")
+        stall = self.uncommitted(partition, range(offset, offset + 1))
+        assert stall is not None
+        for position, event in enumerate(self._events):
+            if event.kind == observed.RESET and event.offsets.get(partition, range(0)).start > offset:
+                stall = stall._replace(cause=_began_at_end(event), evidence=(position,))
+                break
+        fate = "has not committed it" if deliveries else "has never received it"
+        text = f"It still waits in {observed.located(*location)}. The system subscribes to that topic, but {fate}."
+        cause = stall.cause and f"{text} {stall.cause}"
+        return Finding(
+            LOST, record, target, finding.symptom, cause, stall.evidence, possibility=f"{text} {STAYS_PAUSED}"
+        )
+
     def _with_commit(self, finding: Finding, delivery: int, commit: int) -> Finding:
         """Add to an established loss what the events show around the commit that has passed its record."""
         life = self._events[commit].who
@@ -181,10 +209,7 @@ class Diagnosis:
         for position, event in enumerate(self._events):
             start = event.offsets[partition].start if partition in event.offsets else 0
             if event.kind == observed.RESET and start > offsets.start and not has_defect:
-                text = f"{event.who} began at the end of the partition, because its group had no offset there yet."
-                cause = f"{text} Set auto.offset.reset to earliest.", (position,)
-                if not event.detail:
-                    cause = f"{event.who} has no group, and began at the end of the partition. Set group.id.", cause[1]
+                cause = _began_at_end(event), (position,)
                 break
             if event.kind == COMMIT and start > offsets.start:
                 cause = "", (position,)
@@ -653,6 +678,13 @@ class Diagnosis:
                         cause = f"{text} Set isolation.level to read_committed."
                         yield Finding(ABORTED, record, "", "was received, but its transaction did not commit", cause)
                         break
+
+
+def _began_at_end(reset: observed.Event) -> str:
+    if not reset.detail:
+        return f"{reset.who} has no group, and began at the end of the partition. Set group.id."
+    text = f"{reset.who} began at the end of the partition, because its group had no offset there yet."
+    return f"{text} Set auto.offset.reset to earliest."
 
 
 def _effects(attempts: list[Action]) -> int:

@@ -137,17 +137,23 @@ def fields_of(text: str, words_max: int = WORDS_MAX) -> dict[Field, str]:
 
 
 class History:
-    """A history has the records of a run, each with its deliveries and the actions that it caused."""
+    """A history has the records of a run, each with its deliveries and the actions that it caused. A key or a value
+    that is in `decoded` appears as that text."""
 
-    def __init__(self, events: Sequence[Event], logs: Mapping[Partition, LogRead]) -> None:
+    def __init__(
+        self, events: Sequence[Event], logs: Mapping[Partition, LogRead], decoded: Mapping[bytes, bytes] = {}
+    ) -> None:
         self.events = events
         self.logs = logs
+        self._decoded = decoded
         self.topics: dict[str, dict[tuple[bytes | None, bytes | None], Followed]] = {}
         self.at: dict[Location, Followed] = {}
         """The record at each offset that the scenario has read or a service has received."""
         self.actions: dict[str, list[Action]] = {}
         """All actions, by the name of the topic, table, route or ledger that they wrote to."""
         self.links: dict[str, Link] = {}
+        self.readers: dict[str, set[str]] = {}
+        """The services that were given a partition of each topic, or have received its records."""
         self._positions: dict[tuple[str, str], list[int]] = {}
         """The indexes of the run's events, by the name of the service process and the kind of event."""
         for partition, log in logs.items():
@@ -161,8 +167,12 @@ class History:
             self._link(target, actions, identifying)
         for topic, known in self.topics.items():
             linked = [link.record_field for link in self.links.values() if link.topic == topic]
-            # If no link shows which field is the id, any unique field may be. The first two serve as a guess.
-            for field in linked or list(identifying[topic])[:2]:
+            # If no link shows which field is the id, any unique field may be. The first two serve as a guess. An input
+            # that a service has put back into its topic for another attempt repeats its id.
+            inputs = [record for record in known.values() if not record.sends]
+            has_repetitions = 0 < len(inputs) < len(known)
+            guessed = list(_identifying_fields(inputs) if has_repetitions else identifying[topic])[:2]
+            for field in [*linked, *guessed] if has_repetitions else linked or guessed:
                 for record in known.values():
                     if field in record.fields:
                         record.identities[record.fields[field]] = None
@@ -213,6 +223,15 @@ class History:
             if action.position > received and (ids.intersection(action.fields.values()) or _first_id(action) in made)
         ]
 
+    def actions_on(self, target: str) -> list[Action]:
+        """Return the writes of all services to a target. That is a topic, or a name such as `the table orders`, whose
+        last word is looked for in the names of the writes that are not Kafka sends, such as `insert into orders`."""
+        if target in self.actions:
+            return self.actions[target]
+        name = re.compile(rf'(^|[ ."`]){re.escape(target.rsplit(maxsplit=1)[-1])}($|[ "`])')
+        changes = [action for own, actions in self.actions.items() if name.search(own) for action in actions]
+        return [action for action in changes if action.written is None]
+
     def was_read_after(self, topic: str, position: int) -> bool:
         """Whether the scenario (the user's test function) has read the topic after the event with the index
         `position`."""
@@ -220,6 +239,7 @@ class History:
         return bool(reads) and min(reads) > position
 
     def _record(self, topic: str, key: bytes | None, value: bytes | None) -> Followed:
+        key, value = (part and self._decoded.get(part, part) for part in (key, value))
         known = self.topics.setdefault(topic, {})
         if (key, value) not in known:
             texts = [(part or b"")[:TEXT_BYTES_MAX].decode(errors="replace") for part in (value, key)]
@@ -231,6 +251,9 @@ class History:
 
     def _add(self, position: int, event: Event) -> None:
         self._positions.setdefault((event.who, event.kind), []).append(position)
+        if event.kind in (observed.ASSIGNED, observed.DELIVERY):
+            for topic, _ in event.offsets:
+                self.readers.setdefault(topic, set()).add(observed.program_of_life(event.who))
         for change in event.changes:
             took_effect = event.kind != observed.DATABASE_ROLLBACK and event.tag != observed.FAILED
             fields = fields_of(change.content, CHANGE_WORDS_MAX)

@@ -193,6 +193,8 @@ class Clients:
     def __init__(self) -> None:
         self.groups: dict[str, set[str]] = {}
         """The topics for which each consumer group has requested or committed offsets."""
+        self.subscribed: set[str] = set()
+        """The topics to which a member of a group has subscribed, or of which it was given a partition."""
         self.positions: dict[Partition, int] = {}
         """The highest offset that any consumer has reached in each partition that was fetched."""
         self.starts_at_end = False
@@ -210,6 +212,11 @@ class Clients:
         self.replicas_max = 0
         """The largest replication factor that a service has requested for a topic."""
 
+    @property
+    def topics_read(self) -> set[str]:
+        """The topics that a consumer reads or means to read, whether or not it has received a record from them."""
+        return self.subscribed.union((topic for topic, _ in self.positions), *self.groups.values())
+
     def reached(self, partition: Partition, offset: int) -> None:
         self.positions[partition] = max(offset, self.positions.get(partition, 0))
 
@@ -224,6 +231,8 @@ class Observed:
         self.triggers: dict[tuple[str, str], list[Callable[[], object]]] = {}
         """The callbacks for the next event, by the name of a life, a service or `ANY_SERVICE`, and by kind."""
         self.logs: dict[Partition, LogRead] = {}
+        self.decoded: dict[bytes, bytes] = {}
+        """The JSON for each key and value that has a schema. `sim service` sets it if the run gets a report."""
         self.is_complete = True
         """False if records or changes are missing from the events, because a size limit was reached."""
         self.before_event: Callable[[], None] = lambda: None

@@ -12,7 +12,7 @@ from typing import Any, Final
 
 from odradek.core.errors import ErrorCode, Refused
 from odradek.core.records.batch import parse
-from odradek.core.wire.embedded import ConsumerProtocolAssignment
+from odradek.core.wire.embedded import ConsumerProtocolAssignment, ConsumerProtocolSubscription
 from odradek.core.wire.frames import Request, UnsupportedApi, decode_request, decode_response
 from odradek.core.wire.primitives import WireError
 from odradek.core.wire.registry import APIS
@@ -132,6 +132,7 @@ class Conversation:
             session_ms = body.session_timeout_ms if request.api_key == JOIN_GROUP else BROKER_SESSION_MS
             clients.session_ms = max(clients.session_ms, session_ms)
             clients.rebalance_ms = max(clients.rebalance_ms, body.rebalance_timeout_ms)
+            clients.subscribed.update(_subscribed(request))
         elif request.api_key == INIT_PRODUCER_ID and body.transactional_id:
             clients.transaction_ms = max(clients.transaction_ms, body.transaction_timeout_ms)
         elif request.api_key == API_VERSIONS and body.client_software_name:
@@ -309,6 +310,7 @@ class Conversation:
                 for index in topic.partitions
             }
             names = ", ".join(map(named, sorted(given))) or "nothing"
+            self.clients.subscribed.update(topic for topic, _ in given)  # Only the broker resolves a pattern.
             self._add(ASSIGNED, f"got {names} in epoch {response.member_epoch}", given)
 
     def _heartbeat(self, request: Request, response: Any) -> None:
@@ -383,6 +385,17 @@ def _frames(buffer: bytearray) -> Iterator[memoryview]:
         frame = buffer[4:end]
         del buffer[:end]
         yield memoryview(frame)
+
+
+def _subscribed(request: Request) -> tuple[str, ...]:
+    """The topics that a consumer names in JoinGroup or ConsumerGroupHeartbeat. They need not exist yet."""
+    body = request.body
+    if request.api_key == CONSUMER_GROUP_HEARTBEAT:
+        return body.subscribed_topic_names or ()
+    if body.protocol_type == "consumer" and body.protocols:
+        with suppress(WireError, Refused):
+            return decode_embedded(ConsumerProtocolSubscription, bytes(body.protocols[0].metadata)).topics
+    return ()
 
 
 def _assigned(data: bytes) -> list[Partition]:

@@ -252,6 +252,7 @@ def in_real_time(
             hazards={hazard: hazard for hazard in running.hazards()},
             warnings=tuple(world.warnings),
             logs=stage.observed.logs if stage.sees_wire else {},
+            decoded=stage.observed.decoded,
             is_complete=stage.observed.is_complete,
             secrets=frozenset(stage.observed.secrets),
             records_produced=world.records_produced,

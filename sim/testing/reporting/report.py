@@ -7,11 +7,12 @@ Invariant: each line with a time is an event of the run. Advice appears only as 
 """
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
 from odradek.sim.testing.observing import libraries, observed
 from odradek.sim.testing.observing.chains import Step, failed_step
+from odradek.sim.testing.observing.detours import detour_of
 from odradek.sim.testing.observing.diagnosis import DOUBLED, LOST, REORDERED, Diagnosis, Finding
 from odradek.sim.testing.observing.following import WORD, Followed, History, records_in
 from odradek.sim.testing.observing.observed import (
@@ -118,7 +119,7 @@ def path_of(run: Run) -> dict[int, str]:
     """Return the steps of the first record that the report follows, by the indexes of their events."""
     if not run.is_complete:
         return {}
-    history = History(run.events, run.logs)
+    history = History(run.events, run.logs, run.decoded)
     chosen, _, _ = _choose(run, history)
     return _path(history, min(chosen, key=_priority)) if chosen else {}
 
@@ -165,7 +166,7 @@ def _priority(finding: Finding) -> tuple[bool, bool]:
 
 def _findings(run: Run) -> tuple[list[str], bool]:
     """Return the lines about the records that went wrong, and whether they have a proven cause."""
-    history = History(run.events, run.logs)
+    history = History(run.events, run.logs, run.decoded)
     chosen, findings, is_guess = _choose(run, history)
     lines = ["The failure names no record. This happened in the run, and may have led to it:", ""] if is_guess else []
     lines += _way_through_services(run, history)
@@ -229,7 +230,9 @@ def _mentions(run: Run) -> Iterator[str]:
 
 def _path(history: History, finding: Finding) -> dict[int, str]:
     events = history.events
-    steps = _steps(history, finding.record)
+    steps: dict[int, str] = {}
+    for record in (*detour_of(history, finding.record, finding.target), finding.record):
+        steps |= _steps(history, record)
     if finding.other is not None:
         for send in finding.other.actions.get(finding.target) or finding.other.sends:
             steps.setdefault(send.position, f"sent {finding.other}")
@@ -295,13 +298,14 @@ def _value(value: bytes | None) -> str:
     return text if text.isprintable() else repr(text)
 
 
-def with_values(event: Event) -> str:
-    """Return the text of an event. For a send, it has the values of the first records."""
+def with_values(event: Event, decoded: Mapping[bytes, bytes]) -> str:
+    """Return the text of an event. For a send, it has the first values, as JSON if they are in `decoded`."""
     if event.kind != observed.SEND:
         return event.text
     values = [record.value for data in event.batches.values() for _, record in records_in(data)]
+    shown = (_value(value and decoded.get(value, value)) for value in values[:VALUES_SHOWN])
     more = f" and {len(values) - VALUES_SHOWN} more" * (len(values) > VALUES_SHOWN)
-    return f"{event.text}: {', '.join(map(_value, values[:VALUES_SHOWN]))}{more}" if values else event.text
+    return f"{event.text}: {', '.join(shown)}{more}" if values else event.text
 
 
 def _only(event: Event, record: Followed, delivery: int) -> dict[Partition, range]:

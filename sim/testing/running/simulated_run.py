@@ -78,6 +78,7 @@ def simulated(scenario: Scenario, setup: Setup, run: Run, home: str) -> Run:
         faults=tuple(fault for fault in run.faults if world.databases or fault.kind not in OF_DATABASES),
         events=tuple(stage.observed.events) if run.failure or world.keeps_events else (),
         logs=stage.observed.logs if run.failure else {},
+        decoded=stage.observed.decoded,
         is_complete=stage.observed.is_complete,
         secrets=frozenset(stage.observed.secrets),
         records_produced=world.records_produced,

@@ -240,7 +240,7 @@ def _in_turn(runs: list[Run], perform: Callable[[Run], Run]) -> Findings:
 def write_timeline(name: str, report: str, run: Run, redact: Redact) -> Path:
     """Write the timeline of a failed run to a new temporary directory, and return the file."""
     page = Path(tempfile.mkdtemp(prefix="odradek-timeline-"), f"{stem_of(name)}-{run.seed}.html")
-    events = [event._replace(text=redact(with_values(event))) for event in run.events]
+    events = [event._replace(text=redact(with_values(event, run.decoded))) for event in run.events]
     path = {position: redact(text) for position, text in path_of(run).items()}
     page.write_text(timeline(f"{name}, seed {run.seed}", redact(report), events, path), "utf-8", "backslashreplace")
     return page

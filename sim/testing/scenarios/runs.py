@@ -105,6 +105,8 @@ class Run(NamedTuple):
     partition and offsets, as they do from seed to seed, have the same key."""
     arguments: dict[str, Any] = {}  # noqa: RUF012 - it is never changed
     """Further arguments of the scenario, which only this execution gets."""
+    decoded: dict[bytes, bytes] = {}  # noqa: RUF012 - it is never changed
+    """See `Observed.decoded`."""
 
     def planned(self) -> Run:
         """Return the input of this run, without its result."""

@@ -3,7 +3,7 @@
 The rule is the same with and without a consumer group. Only the events can show a reader that has no group, so a topic
 counts if a service has received records from it in the plain run without faults. If it is read only at the start, as a
 table of settings is, its partitions must merely be fetched. The same holds if a service reads only its own records,
-since it may do so just to refresh a cache.
+since it may do so just to refresh a cache, and for a topic to which a service has only subscribed so far.
 """
 
 import asyncio
@@ -12,9 +12,18 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 from odradek.sim.testing.judging.model import Role, ServiceTest
-from odradek.sim.testing.judging.roles import QUIX_TOPICS, STREAMS_TOPICS, matches
+from odradek.sim.testing.judging.roles import DEAD_LETTER_NAME, QUIX_TOPICS, STREAMS_TOPICS, matches
 from odradek.sim.testing.observing.following import Location
-from odradek.sim.testing.observing.observed import DELIVERY, SEND, SOURCE, Event, Observed, Partition, program_of_life
+from odradek.sim.testing.observing.observed import (
+    COMMIT,
+    DELIVERY,
+    SEND,
+    SOURCE,
+    Event,
+    Observed,
+    Partition,
+    program_of_life,
+)
 from odradek.sim.testing.scenarios.client import ScenarioClient
 
 
@@ -48,6 +57,30 @@ def subscriptions_in(
             teams = [set(partitions)] if has_group or are_disjoint else [{service} for service in partitions]
             subscriptions += [Subscription(topic, frozenset(() if writers[topic] <= team else team)) for team in teams]
     return subscriptions
+
+
+def unfetched_subscriptions(run: Observed, test: ServiceTest) -> list[Subscription]:
+    """Return the topics that the services write and subscribe to, but have never fetched, such as a retry topic that
+    stays paused. Dead letters may stay unread."""
+    written = {topic for event in run.events if event.kind == SEND for topic, _ in event.batches}
+    fetched = {topic for topic, _ in run.clients.positions}
+    named = test.demands.names(Role.DEAD_LETTERS)
+    return [
+        Subscription(topic, frozenset())
+        for topic in sorted(written & run.clients.subscribed - fetched)
+        if not (_is_exempt(topic, test) or DEAD_LETTER_NAME.search(topic) or any(matches(own, topic) for own in named))
+    ]
+
+
+def has_backlog(run: Observed) -> bool:
+    """Return whether a topic that the services write and subscribe to has a record that none of them has committed."""
+    written = {partition for event in run.events if event.kind == SEND for partition in event.batches}
+    committed = {at: span.start for event in run.events if event.kind == COMMIT for at, span in event.offsets.items()}
+    return any(
+        log.messages[-1].offset >= committed.get(partition, 0)
+        for partition, log in run.logs.items()
+        if log.messages and partition in written and partition[0] in run.clients.subscribed
+    )
 
 
 def _is_exempt(topic: str, test: ServiceTest) -> bool:

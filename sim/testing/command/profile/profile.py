@@ -14,7 +14,7 @@ from odradek.sim.testing.command.profile.between_services import Subscription, s
 from odradek.sim.testing.judging.model import Recording, ServiceTest
 from odradek.sim.testing.judging.roles import STREAMS_TOPICS
 from odradek.sim.testing.observing import observed
-from odradek.sim.testing.observing.observed import Event, Partition
+from odradek.sim.testing.observing.observed import Clients, Event, Partition
 from odradek.sim.testing.services.faults import OF_SERVICES, Fault, draw
 from odradek.sim.world.randomness import between, chosen, stream
 
@@ -108,6 +108,8 @@ class Profile(NamedTuple):
     subscriptions: Sequence[Subscription] = ()
     error_paths: dict[str, ErrorPath] = {}  # noqa: RUF012 - it is never changed
     """What the aimed runs have revealed, by the `trigger` of the faults that aim there."""
+    further_partitions: dict[str, list[Partition]] = {}  # noqa: RUF012 - it is never changed
+    """The partitions of declared topics that each group reads beyond `groups`, such as those of a retry topic."""
 
     @property
     def moments_without_reads(self) -> list[str]:
@@ -242,7 +244,19 @@ def profile_of(recordings: Sequence[Recording], groups: dict[str, list[Partition
         transaction_ms=min(clients.transaction_ms, TIMEOUT_MS_MAX),
         uses_librdkafka=any(map(LIBRDKAFKA.search, clients.software)),
         subscriptions=subscriptions_in(events, test),
+        further_partitions=_further_partitions(clients, groups, test),
     )
+
+
+def _further_partitions(
+    clients: Clients, groups: dict[str, list[Partition]], test: ServiceTest
+) -> dict[str, list[Partition]]:
+    further: dict[str, list[Partition]] = {}
+    for group, read in clients.groups.items():
+        for topic in sorted(read.intersection(clients.subscribed, test.declared_topics).difference(test.topics)):
+            if (topic, 0) not in groups.get(group, ()):
+                further.setdefault(group, []).extend((topic, index) for index in range(test.partitions_of(topic)))
+    return further
 
 
 def _gaps(series: dict[str, list[int]]) -> list[int]:

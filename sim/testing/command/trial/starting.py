@@ -81,7 +81,7 @@ class Starter:
         for topic in dict.fromkeys(topic for partitions in self._profile.groups.values() for topic, _ in partitions):
             if topic not in self._test.topics:
                 await self._world.create_topic(topic, self._test.partitions_of(topic))
-        for group, partitions in self._profile.groups.items():
+        for group, partitions in (*self._profile.groups.items(), *self._profile.further_partitions.items()):
             await self._client.commit(group, dict.fromkeys(partitions, 0))
         for service in self._test.services:
             await self._wait_until_healthy([name + suffix for name in service.healthy_dependencies])

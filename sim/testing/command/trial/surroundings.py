@@ -5,6 +5,7 @@ the HTTP stand-ins. So it does not matter whether a row came from INSERT, COPY o
 transactions and rollbacks leave no effect.
 """
 
+import json
 import re
 from collections.abc import AsyncIterator
 from functools import partial
@@ -16,7 +17,8 @@ from odradek.sim.testing.command.trial.databases import Databases
 from odradek.sim.testing.judging.fields import Fields, flattened
 from odradek.sim.testing.judging.model import SETUP, Role, ServiceTest, Target
 from odradek.sim.testing.judging.roles import matches
-from odradek.sim.testing.observing.observed import ACK, DELIVERY, SEND, SOURCE, Partition
+from odradek.sim.testing.observing.following import records_in
+from odradek.sim.testing.observing.observed import ACK, SEND, SOURCE, Partition
 from odradek.sim.testing.real.relayed_stage import RelayedStage
 from odradek.sim.testing.scenarios.client import KafkaRefused, ScenarioClient
 from odradek.sim.testing.scenarios.http_stand_in import (
@@ -97,12 +99,24 @@ class Surroundings:
         return effects | {target: list(calls.values()) for target, calls in self._calls.items()}
 
     def queues(self, targets: list[Target]) -> frozenset[Target]:
-        """Return those of the targets that the service has consumed, or has deleted from."""
-        names = self.databases.queues()
-        for event in self._observed.events:
-            if event.kind == DELIVERY:
-                names.update(topic for topic, _ in event.offsets)
+        """Return those of the targets that the service subscribes to, or has deleted from."""
+        names = self.databases.queues() | self._observed.clients.topics_read
         return frozenset(target for target in targets if target.name in names)
+
+    def decoded_records(self) -> dict[bytes, bytes]:
+        """Return `Observed.decoded` for all records that were sent, delivered or read."""
+        if self._registry is None:
+            return {}
+        batches = {data for event in self._observed.events for data in event.batches.values()}
+        parts = {part for data in batches for _, record in records_in(data) for part in (record.key, record.value)}
+        parts.update(
+            part for log in self._observed.logs.values() for own in log.messages for part in (own.key, own.value)
+        )
+        return {
+            part: json.dumps(value, ensure_ascii=False, default=str).encode(errors="backslashreplace")
+            for part in filter(None, parts)
+            if (value := self._decode(part)) is not part
+        }
 
     def _reply(self, address: str, request: HttpRequest) -> tuple[int, bytes, dict[str, str]]:
         replies = [reply for reply in self._test.replies if address_of(reply.origin) == address]
