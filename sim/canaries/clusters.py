@@ -1,6 +1,6 @@
-"""This module plants the bugs that need several nodes: those of the metadata quorum (entries Q of the table of known
-bugs) and those of replication (entries R). The bugs of a quorum with changing voters (Q4, Q8, Q10, Q13) are in
-`voters.py`.
+"""This module plants the bugs that need several nodes: those of the metadata quorum (ids with Q) and those of
+replication (ids with R). `test_raft_bugs.py` and `test_replica_bugs.py` in `tests/exhaustive` cite the Kafka issue or
+the rule of the published ones. The bugs of a quorum with changing voters (Q4, Q8, Q10, Q13) are in `voters.py`.
 
 Whole nodes meet the conditions of four bugs too rarely. These are planted only in smaller simulations, which reorder
 and duplicate messages freely:
