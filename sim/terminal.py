@@ -1,4 +1,4 @@
-"""This module sets up the standard output of the simulator's commands.
+"""This module sets up the standard output of the simulator's commands, and reports their usage errors.
 
 Invariant: a closed pipe, Ctrl-C, and a character outside of the locale's encoding cause no traceback, which in these
 commands means that a node has crashed.
@@ -9,12 +9,20 @@ import io
 import os
 import sys
 from collections.abc import Callable
-from typing import Final
+from typing import Final, NoReturn
 
+BAD_COMMAND: Final = 64
+"""The exit code for an invalid command line."""
 PIPE_CLOSED: Final = 141
 """The exit code that a shell reports for a process that SIGPIPE ended."""
 INTERRUPTED: Final = 130
 """The exit code that a shell reports for a process that Ctrl-C ended."""
+
+
+def refuse(why: str) -> NoReturn:
+    """Print a usage error and exit."""
+    print(f"sim: {why}", file=sys.stderr)
+    raise SystemExit(BAD_COMMAND)
 
 
 def printing(command: Callable[[], int]) -> int:

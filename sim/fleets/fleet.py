@@ -19,6 +19,7 @@ from odradek.sim.checkers.refinement.coverage import shares
 from odradek.sim.fleets.corpus import Corpus
 from odradek.sim.fleets.marks import marks
 from odradek.sim.fleets.reached import unreached
+from odradek.sim.garbage import collect_seldom
 from odradek.sim.plans.draw import command_options, draw_plan
 from odradek.sim.plans.plan import REPLICAS_MAX, Plan
 from odradek.sim.plans.sharing import length_of, shared_workloads, walkthroughs_of
@@ -99,12 +100,6 @@ def _prepare_worker() -> None:
     if signal.getsignal(signal.SIGINT) is signal.default_int_handler:
         signal.signal(signal.SIGINT, signal.SIG_DFL)
     collect_seldom()
-
-
-def collect_seldom() -> None:
-    """Make garbage collection rare: a run creates many objects and few cycles, and modules are never freed."""
-    gc.freeze()
-    gc.set_threshold(500_000, 2, 2)
 
 
 def fleet(

@@ -83,7 +83,7 @@ def test_a_drawn_plan_is_the_plan_with_its_workloads_named(nodes):
 @pytest.mark.parametrize(("more", "names"), [([], (DRAWN,)), (["--workload", "none"], ())])
 def test_the_command_draws_workloads_unless_it_is_told_not_to(more, names, monkeypatch):
     ran = []
-    monkeypatch.setattr("odradek.sim.main.report", lambda plan, again, *_: ran.append((plan, again)))
+    monkeypatch.setattr("odradek.sim.broker_commands.report", lambda plan, again, *_: ran.append((plan, again)))
 
     main(["run", "--quiet", "--seed", "11", *more])
 

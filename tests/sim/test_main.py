@@ -245,3 +245,23 @@ def test_the_help_begins_with_the_command_for_a_users_service():
 
     assert re.findall(r"(?m)^  ([a-z]+)  ", for_users) == ["service", "run", "explain", "shrink", "replay"]
     assert "canaries" in for_maintainers
+
+
+@pytest.mark.parametrize(
+    ("words", "unused"),
+    [
+        ("--help", "core.node sim.broker_commands sim.testing"),
+        ("service --help", "core.node sim.broker_commands sim.testing"),
+        ("service absent.py", "sim.broker_commands sim.canaries sim.fleets sim.workloads.table specs"),
+    ],
+)
+def test_a_command_imports_only_what_it_runs(words, unused):
+    program = "import atexit, sys; atexit.register(lambda: print(*sys.modules)); import odradek.sim.main as m; m.main()"
+
+    done = subprocess.run(
+        [sys.executable, "-P", "-c", program, *words.split()], capture_output=True, text=True, check=False
+    )
+
+    imported = done.stdout.split()
+    assert "odradek.sim.main" in imported
+    assert [name for name in unused.split() if f"odradek.{name}" in imported] == []

@@ -6,8 +6,9 @@ import attrs
 import pytest
 
 from odradek.core.watchdog import watchdog
+from odradek.sim.broker_commands import read_plan
 from odradek.sim.canaries.edits import Edit, edited
-from odradek.sim.main import BAD_COMMAND, main, read_plan
+from odradek.sim.main import BAD_COMMAND, main
 from odradek.sim.plans.draw import draw_deaths, draw_plan
 from odradek.sim.plans.plan import FaultPlan, configured, from_json, to_json
 from odradek.sim.run import OK, Run, perform

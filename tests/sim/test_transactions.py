@@ -9,10 +9,11 @@ import pytest
 
 from odradek import specs
 from odradek.sim import run
+from odradek.sim.broker_commands import TXN_MODULES
 from odradek.sim.canaries.transactions import focused
 from odradek.sim.checkers.refinement.coverage import shares
 from odradek.sim.fleets.fleet import quickly, total
-from odradek.sim.main import BAD_COMMAND, TXN_MODULES, main
+from odradek.sim.main import BAD_COMMAND, main
 from odradek.sim.plans.draw import command_options, draw_plan
 from odradek.sim.plans.plan import configured, from_json
 from odradek.sim.report.box import box

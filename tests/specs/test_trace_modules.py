@@ -13,6 +13,7 @@ import attrs
 import pytest
 
 from odradek import specs
+from odradek.sim import broker_commands
 from odradek.sim import main as sim
 from odradek.sim.plans.draw import draw_deaths, draw_plan
 from odradek.sim.plans.plan import FaultPlan
@@ -164,7 +165,7 @@ def cluster_trace(module):
         return path.read_text().splitlines()
 
 
-@pytest.mark.parametrize("module", sim.CLUSTER_MODULES)
+@pytest.mark.parametrize("module", broker_commands.CLUSTER_MODULES)
 def test_a_run_of_a_cluster_is_accepted_line_by_line(module, tmp_path):
     lines = cluster_trace(module)
     result, verdict = judged(module, lines, tmp_path), trace.validate(lines, HOME)
@@ -218,7 +219,7 @@ def test_labels_that_are_no_actions_have_rules_too(label, changed, finding, tmp_
     assert judged("KRaft", wrong, tmp_path).found.what == finding
 
 
-@pytest.mark.parametrize("module", sim.CLUSTER_MODULES)
+@pytest.mark.parametrize("module", broker_commands.CLUSTER_MODULES)
 def test_a_trace_module_checks_every_rule_that_the_simulator_does(module):
     config, own = read_config(HOME / f"{module}Trace.cfg"), read_config(HOME / f"{module}.cfg")
     rules = [*own.invariants, *json.loads(cluster_trace(module)[0])["properties"]]

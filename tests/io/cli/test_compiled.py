@@ -45,7 +45,7 @@ def test_serve_imports_the_modules_of_a_build(build):
 
 
 def test_the_simulator_imports_the_modules_of_a_build(build):
-    done = odradek("--help", program="odradek.sim.main", ODRADEK_COMPILED=build)
+    done = odradek("run", "--help", program="odradek.sim.main", ODRADEK_COMPILED=build)
 
     assert done.stdout.startswith("from the build\nusage: sim")
 

@@ -4,10 +4,11 @@ import ast
 
 import pytest
 
+from odradek.sim.broker_commands import plan_of
 from odradek.sim.fleets import fleet as fleets
 from odradek.sim.fleets.fleet import SeedResult, effective_faults, is_standard, missed_by, profile_rows, run_one, table
 from odradek.sim.fleets.marks import marks, texts
-from odradek.sim.main import main, parser, plan_of
+from odradek.sim.main import main, parser
 from odradek.sim.plans.draw import draw_plan
 from odradek.sim.run import OK, UNFINISHED, WRONG, Outcome
 from odradek.sim.world.known_limits import KnownLimit
@@ -138,7 +139,7 @@ def test_each_seed_of_a_fleet_is_repeated_by_its_printed_command(monkeypatch, ca
     _, runs = fleet_with([one(seed) for seed in "123"], monkeypatch, "--nodes", "3", length=())
     commands = [line.partition(" sim ")[2].split() for line in capsys.readouterr().out.splitlines()[-3:]]
 
-    repeated = [plan_of(parser().parse_args(command))[0] for command in commands]
+    repeated = [plan_of(parser(command[0]).parse_args(command))[0] for command in commands]
 
     assert repeated == [draw_plan(seed, ms, nodes=nodes, workloads=names) for seed, ms, nodes, names in runs]
 

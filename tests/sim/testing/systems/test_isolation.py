@@ -40,7 +40,7 @@ def files(tmp_path, monkeypatch):
 def real_test(*words):
     options = f"""service shop.py --real --post localhost:8080 --records samples --count 1 --postgres {POSTGRES}
         --redis redis://localhost:16379 --cluster-address localhost:19092 --smtp localhost:1025"""
-    return sizes_of(system_of(parser().parse_args([*options.split(), *words])))[1].test
+    return sizes_of(system_of(parser("service").parse_args([*options.split(), *words])))[1].test
 
 
 @pytest.mark.parametrize("entry_point", ["shop.py", "shop:main"])

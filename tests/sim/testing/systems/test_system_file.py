@@ -44,7 +44,9 @@ def from_file(text, *words):
 
 
 def from_options(words):
-    return service_test(system_of(parser().parse_args(["service", *words.split(), "--", "python", "billing.py"])))
+    return service_test(
+        system_of(parser("service").parse_args(["service", *words.split(), "--", "python", "billing.py"]))
+    )
 
 
 def test_a_file_and_the_options_give_the_same_test():
@@ -68,7 +70,7 @@ http:
 
 
 def test_every_option_is_a_field_of_the_file():
-    service = next(action for action in parser()._subparsers._group_actions).choices["service"]
+    service = next(action for action in parser("service")._subparsers._group_actions).choices["service"]
     for name in (option[2:] for option in service._option_string_actions if option not in ("-h", "--help")):
         try:
             from_file(f"{SERVICE}{INPUT}{name}: [[]]\n")
