@@ -7,8 +7,11 @@ Topics and groups are requested from the cluster that the line names, for at mos
 Invariant: of a command line that is being typed, nothing runs but the `--help` of a known command and verb.
 """
 
+# ruff: noqa: PLC0415 - a shell waits for each completion, and `terminal` imports the Kafka client
+
 import io
 import re
+import sys
 from contextlib import redirect_stdout, suppress
 from importlib import import_module
 from itertools import pairwise
@@ -16,11 +19,7 @@ from typing import NamedTuple
 
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.words import LEADING, command_first, is_leading
-from odradek.io.cli.shared import profile_files
 from odradek.io.cli.shared.command_table import COMMANDS
-from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, put, run
-from odradek.io.client.admin.groups import list_groups
-from odradek.io.client.errors import ClientError
 
 CLUSTER_WAIT_S = 1.0
 PLAIN_NAME = re.compile(r"[\w.@+][\w.@+-]*", re.ASCII)
@@ -80,12 +79,20 @@ class CommandPath(NamedTuple):
 
 def main(argv: list[str]) -> int:
     """Run `odradek completion`; returns the exit code."""
+    if argv[:1] == ["--words"] and len(argv) <= 2:  # The name of a command, which needs only their table.
+        matches = [name for name in COMMANDS if name.startswith("".join(argv[1:]))]
+        sys.stdout.buffer.write("".join(f"{name}\n" for name in matches).encode())
+        return 0 if matches else 1
+    from odradek.io.cli.shared.terminal import run
+
     return run(_completion, argv)
 
 
 def _completion(argv: list[str]) -> int:
+    from odradek.io.cli.shared.terminal import Parser, put
+
     if argv[:1] == ["--words"]:  # The scripts call this; the last word is the unfinished one.
-        *before, last = argv[1:] or [""]
+        *before, last = argv[1:]
         matches = [word for word in _candidates(before, last) if word.startswith(last)]
         put("".join(f"{word}\n" for word in matches))
         return 0 if matches else 1
@@ -97,6 +104,8 @@ def _completion(argv: list[str]) -> int:
 
 def _candidates(before: list[str], last: str) -> list[str]:
     if before[-1:] == ["--profile"] or before in (["profile", verb] for verb in ("use", "describe", "delete")):
+        from odradek.io.cli.shared import profile_files
+
         return profile_files.names()
     words = command_first(before)
     if not words:
@@ -138,6 +147,10 @@ def command_path(words: list[str]) -> CommandPath:
 
 def _names_in_cluster(kind: str, words: list[str]) -> list[str]:
     """The topics or groups of the cluster that the options among `words` name. After any failure there are none."""
+    from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client
+    from odradek.io.client.admin.groups import list_groups
+    from odradek.io.client.errors import ClientError
+
     parser = Parser("", "", "")
     add_cluster_options(parser)
     connection = [word for left, word in pairwise(["", *words]) if left in LEADING or is_leading(word)]

@@ -140,6 +140,15 @@ def test_completion_offers_the_topics_and_groups_of_the_cluster_in_the_line(odra
     assert offered("topic create") == offered("produce t") == offered("consume t -f") == []
 
 
+def test_completing_a_command_does_not_import_the_client():
+    code = "import sys, odradek.io.main as m; m.main(); sys.exit('odradek.io.client' in sys.modules)"
+    done = subprocess.run(
+        [sys.executable, "-P", "-c", code, "completion", "--words", "top"], capture_output=True, check=False
+    )
+
+    assert (done.returncode, done.stdout) == (0, b"topic\n")
+
+
 def test_completion_is_silent_if_the_cluster_does_not_respond(odradek):
     with socket.create_server(("127.0.0.1", 0)) as silent:
         found = odradek("completion", "--words", "consume", f"--brokers=127.0.0.1:{silent.getsockname()[1]}", "")
