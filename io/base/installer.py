@@ -25,6 +25,9 @@ REQUIREMENT_OF_EXTRA = re.compile(
 )
 """This pattern matches a `Requires-Dist` line of the package's metadata, such as `duckdb>=2; extra == "sql"`."""
 
+BYTECODE = "--compile-bytecode"
+"""Unlike pip, uv leaves no bytecode without this option. Where Python may not write any, each start would compile."""
+
 
 def install_command(extra: str) -> str:
     """Return the shell command that adds `extra` to the environment in which this process runs."""
@@ -35,17 +38,16 @@ def install_command(extra: str) -> str:
     installer = (odradek.read_text("INSTALLER") or "").strip()  # The `egg-info` of a checkout has none.
     is_from_index = bool(installer) and odradek.read_text("direct_url.json") is None
     requirements = [f"odradek[{extra}]"] if is_from_index else _requirements_of(odradek, extra)
-    with_pip = f"pip install {shlex.join(requirements)}"
     environment = Path(sys.prefix)
     if exists(environment / "pipx_metadata.json"):
         return f"pipx install --force {_whole_requirement(odradek, extra)}"
     if exists(environment / "uv-receipt.toml"):
-        return f"uv tool install {_whole_requirement(odradek, extra)}"
+        return f"uv tool install {BYTECODE} {_whole_requirement(odradek, extra)}"
     if installer != "uv":
-        return with_pip
+        return f"pip install {shlex.join(requirements)}"
     if environment.resolve().parent.name.startswith("archive-v"):  # uvx keeps its environments there, in uv's cache.
-        return f"uvx --from {_whole_requirement(odradek, extra)} odradek"
-    return f"uv {with_pip}"
+        return f"uvx {BYTECODE} --from {_whole_requirement(odradek, extra)} odradek"
+    return f"uv pip install {BYTECODE} {shlex.join(requirements)}"
 
 
 def requirements_of(extra: str) -> list[str]:

@@ -40,10 +40,10 @@ def install(tmp_path, monkeypatch):
     ("environment", "command"),
     [
         (("pip",), "pip install 'odradek[sql]'"),
-        (("uv",), "uv pip install 'odradek[sql]'"),
+        (("uv",), "uv pip install --compile-bytecode 'odradek[sql]'"),
         (("pip", "venv", "pipx_metadata.json"), "pipx install --force 'odradek[console,sql]==1.2.3'"),
-        (("uv", "venv", "uv-receipt.toml"), "uv tool install 'odradek[console,sql]==1.2.3'"),
-        (("uv", "archive-v0/abc"), "uvx --from 'odradek[console,sql]==1.2.3' odradek"),
+        (("uv", "venv", "uv-receipt.toml"), "uv tool install --compile-bytecode 'odradek[console,sql]==1.2.3'"),
+        (("uv", "archive-v0/abc"), "uvx --compile-bytecode --from 'odradek[console,sql]==1.2.3' odradek"),
     ],
 )
 def test_each_tool_gets_its_own_command(install, environment, command):
@@ -60,14 +60,14 @@ def test_each_tool_gets_its_own_command(install, environment, command):
 )
 def test_a_new_environment_gets_odradek_from_the_same_source(install, origin, source):
     install("uv", marker="uv-receipt.toml", origin=origin)
-    assert install_command("sql") == f"uv tool install 'odradek[console,sql] @ {source}'"
+    assert install_command("sql") == f"uv tool install --compile-bytecode 'odradek[console,sql] @ {source}'"
 
 
 @pytest.mark.parametrize(
     ("installer", "extra", "command"),
     [
         ("pip", "console", "pip install 'pytest>=8'"),
-        ("uv", "tiering", "uv pip install 'pytest>=8' 'not-installed<2'"),
+        ("uv", "tiering", "uv pip install --compile-bytecode 'pytest>=8' 'not-installed<2'"),
         ("pip", "all", "pip install 'pytest>=8' 'not-installed<2'"),
     ],
 )
