@@ -68,6 +68,10 @@ class AvroRules:
         spend(sum(len(field.aliases) for field in reader.fields) // 10)
         written = {field.name: field for field in writer.fields}
         for field in reader.fields:
+            if not field.aliases and field.name in written:
+                structure = field.type.structure
+                if structure is not None and structure == written[field.name].type.structure:
+                    continue  # Most fields do not change from one version to the next.
             path = f".{brief(field.name)}"
             names = [name for name in dict.fromkeys((field.name, *field.aliases)) if name in written]
             if len(names) > 1:

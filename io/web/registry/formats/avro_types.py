@@ -4,6 +4,7 @@ names.
 Invariant: a named type is one object, however often it is used. Nothing that the JSON says about it is lost.
 """
 
+from functools import cached_property
 from typing import Any, NamedTuple
 
 from attrs import Factory, define
@@ -44,6 +45,13 @@ class AvroType:
     @property
     def short_name(self) -> str:
         return self.name.rpartition(".")[2]
+
+    @cached_property
+    def structure(self) -> str | None:
+        """A text that is equal for two types which are written and read alike; None if a named type is part of it."""
+        spend(1 + len(self.parts))
+        parts = [part.structure for part in self.parts]
+        return None if self.name or None in parts else f"{self.kind}({','.join(filter(None, parts))})"
 
     def __str__(self) -> str:
         if self.kind == "union":

@@ -23,6 +23,8 @@ LIMITS = {
     **dict.fromkeys(NUMBERS, ("maximum", "minimum", "exclusiveMaximum", "exclusiveMinimum", "multipleOf")),
 }
 PATTERN_STEPS = 500
+PLAIN_WORDS = frozenset(("type", "items", "title", "description", "default", "examples", "format", "connect.index"))
+"""The keywords `type` and `items`, and those that a comparison ignores."""
 
 
 class JsonRules:
@@ -138,6 +140,8 @@ class JsonRules:
         required = len(reader.json.get("required", ())) + len(writer.json.get("required", ()))
         self.compare.steps.take(len(wanted) + len(given) + required // 20)
         for name in wanted | given:
+            if name in wanted and name in given and name not in demanded and _is_unchanged(wanted[name], given[name]):
+                continue
             path = f"/properties/{brief(name)}"
             read, written = self._property(reader, name), self._property(writer, name)
             if name not in given and name in wanted and written is ANYTHING and read is not ANYTHING:
@@ -290,3 +294,15 @@ def _items(shape: Shape) -> tuple[Shape, list[Any], Shape]:
             return ANYTHING, first, _first(shape, "items", "unevaluatedItems")
         return shape.inner(items), [], _first(shape, "unevaluatedItems")
     return shape.inner(items), [], _first(shape, "additionalItems")
+
+
+def _is_unchanged(wanted: Any, given: Any) -> bool:
+    """Whether two subschemas demand only a type, or an array of such items, and demand the same. That is so for most
+    properties from one version to the next, and needs no shapes."""
+    if not (isinstance(wanted, dict) and isinstance(given, dict)):
+        return False
+    named = wanted.get("type")
+    spend(1 + (len(named) // 10 if isinstance(named, list) else 0))
+    if named != given.get("type") or not (wanted.keys() <= PLAIN_WORDS and wanted.keys() == given.keys()):
+        return False
+    return "items" not in wanted or _is_unchanged(wanted["items"], given["items"])

@@ -88,7 +88,10 @@ class ProtoRules:
         wanted = {field.number: field for field in reader.field}
         given = {field.number: field for field in writer.field}
         self._steps.take(len(wanted) + len(given))
+        has_same_syntax = reader_file.syntax == writer_file.syntax
         for number, field in (given | wanted).items():
+            if has_same_syntax and number in wanted and not field.type_name and field == given.get(number):
+                continue  # Most fields do not change from one version to the next.
             at = f"{path}.{field.name}"
             if number in wanted and number in given:
                 labels = label_of(field, reader_file), label_of(given[number], writer_file)
@@ -140,6 +143,8 @@ class ProtoRules:
 
 def _oneofs(message: DescriptorProto) -> dict[str, list[Field]]:
     oneofs: dict[str, list[Field]] = {}
+    if not message.oneof_decl:
+        return oneofs
     for field in message.field:
         if (index := oneof_of(field)) is not None:
             oneofs.setdefault(message.oneof_decl[index].name, []).append(field)

@@ -6,10 +6,11 @@ from random import Random
 
 import pytest
 
+from odradek.io.web.registry.budget import Budget
 from odradek.io.web.registry.formats.parsing import parse
 from odradek.io.web.registry.formats.words import WordFilter
 from odradek.io.web.registry.rules import library
-from tests.io.web.registry.schema_kit import Machine, field, record
+from tests.io.web.registry.schema_kit import Machine, field, parsed, reasons, record
 
 SERIES = {
     "AVRO fields": lambda last: json.dumps(record(*(field(f"f{number}", default=0) for number in range(last)))),
@@ -93,3 +94,22 @@ def test_a_protobuf_text_need_not_name_what_a_descriptor_names():
 
     assert is_admitted("PROTOBUF", descriptor, text)
     assert is_admitted("PROTOBUF", text, descriptor)
+
+
+@pytest.mark.parametrize(
+    ("kind", "schema"),
+    [
+        ("AVRO", lambda names: record(*(field(name, ["null", "string"], default=None) for name in names))),
+        ("JSON", lambda names: {"properties": {name: {"type": ["null", "string"]} for name in names}}),
+    ],
+)
+def test_a_check_spends_few_steps_on_an_unchanged_field(kind, schema):
+    names = [f"f{number}" for number in range(200)]
+    old, new = parsed(kind, schema(names)), parsed(kind, schema(names[1:]))
+    assert reasons(old, new) == []
+
+    budget = Budget()
+    with budget.active():
+        reasons(old, new)
+
+    assert budget.spent < 4 * len(names)
