@@ -38,6 +38,7 @@ def preload() -> None:
     import odradek.core.maintenance.compaction.cleaner
     import odradek.core.node
     import odradek.core.requests.fetch.sessionless
+    import odradek.io.broker.startup.lazy_imports
     import odradek.io.cli.start.serve
     import odradek.io.faults.injector
     from odradek.core.wire.compile import decoder, encoder

@@ -75,6 +75,9 @@ def main(argv: list[str] | None = None) -> int:
             return 1
         gc.set_threshold(*STARTING_GC_THRESHOLDS)
         if own_process:
+            from odradek.io.broker.startup.lazy_imports import defer_unused_imports  # noqa: PLC0415 - start-up time
+
+            defer_unused_imports()
             block()  # Signals wait until a node can handle them.
             write_as_on_unix(sys.stdout)
             write_as_on_unix(sys.stderr)
