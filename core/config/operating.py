@@ -16,7 +16,8 @@ OPERATING: Final = (
         "audit.log.enable",
         ConfigType.BOOLEAN,
         "false",
-        "Whether the node logs each administrative change, failed login and denied request. A setting of Odradek.",
+        "Whether the node logs each administrative change, failed login and denied request, and who reads and writes "
+        "each topic. A setting of Odradek.",
     ),
     Setting(
         "clock.jump.wait.ms",

@@ -122,6 +122,8 @@ def _read_entry(broker: Broker, call: Call[DescribeTrashRequest], out: Out) -> N
         if position < size:
             reading = EntryRead(broker, call)
             if broker.park(call, reading, None):
+                if broker.topic_audit is not None:
+                    broker.topic_audit.read(call, trash.name_of(entry.topic_ids[0]), out)
                 out.do(Read(file, position, min(READ_BYTES_MAX, size - position), broker.expect_read(reading)))
             else:
                 broker.reply(call, DescribeTrashResponse(error_code=ErrorCode.REQUEST_TIMED_OUT), out)

@@ -42,6 +42,7 @@ _protection = _bugs(partial(_only, topic_rules.KIND, 3000), 1, "topic-rules")
 _minimums = _bugs(partial(_only, "", 3000), 3, "topic-rules")
 _changes = _bugs(partial(_only, audit.KIND, 6000), 3, "audit")
 _denials = _bugs(partial(_only, access.GUEST, 25_000), 1, "access", "audit")
+_uses = _bugs(as_drawn, 1, "dense", "fast-ending", "audit")
 _cut_off = _bugs(as_drawn, 3, "dense", "fast-ending", "cut-off")
 _unguarded_start = _bugs(as_drawn, 1, "dense", "fast-ending", "forgotten-authorizer")
 _unguarded_node = _bugs(as_drawn, 3, "dense", "fast-ending", "forgotten-authorizer")
@@ -63,6 +64,10 @@ GUARD_RAIL_CANARIES: Final = (
              "features.audit.setting_changes", "return setting.dynamic and not setting.sensitive", "return True"),
     _denials("AU3", "a summary forgets how many denials it stands for", "RefusalsAudited",
              "features.audit.lines", "common, out, count)", "common, out)"),
+    _uses("AU4", "reads are not logged", "TopicUsesAudited",
+          "features.audit.topic_uses", "topic) not in self.reads:", "topic) in self.reads:"),
+    _uses("AU5", "a line for a read or a write is repeated at once", "TopicUsesAudited",
+          "features.audit.topic_uses", "now.mono + INTERVAL_MS * MS", "now.mono"),
     _cut_off("CO1", "the fast path acknowledges alone at a leader that is cut off", "CutOffLeaderWaits",
              "requests.produce.fast", "if leader.followers and self.body.acks == 1", "if False"),
     _unguarded_start("IA1", "a node without an authorizer starts although ACLs exist", "IgnoredAclsAreRefused",

@@ -6,6 +6,9 @@ value.
 
 `RefusalsAudited`: each denial and each failed login is counted in exactly one line, within ten seconds.
 
+`TopicUsesAudited`: a node that has sent or taken a client's records of a topic has a line for that.  It repeats the
+line of a principal only after an hour.
+
 `AuditHasNoSecrets`: no line has the password that a client has sent as a setting.
 """
 
@@ -27,6 +30,7 @@ from odradek.sim.clients.operators import Exchange, alteration
 from odradek.sim.plans.plan import REPLICAS_MAX, ClientPlan, Plan, configured
 from odradek.sim.simulation import Simulation
 from odradek.sim.world import Violation, World
+from odradek.sim.world.durations import scaled_like
 from odradek.sim.world.host import Host
 from odradek.sim.world.randomness import chosen
 
@@ -37,6 +41,9 @@ TOPICS_MAX: Final = 3
 PASSWORD: Final = "not-for-the-log"
 SUMMARY_MS: Final = 10_000
 CHANGES_JUDGED, REFUSALS_JUDGED = "changes found in the audit log", "refusals found in the audit log"
+USES_JUDGED: Final = "reads and writes found in the audit log"
+READ, WROTE = "read records", "wrote records"
+USE_INTERVAL_MS: Final = 3_600_000
 
 
 def fits(plan: Plan) -> bool:
@@ -71,9 +78,12 @@ class AuditTrail:
         """The field `new` of each other success on these topics."""
         self.uncounted: dict[str, deque[Instant]] = {}
         """For each node, one time for each denial or failed login that no line has counted yet."""
+        self.uses: dict[str, dict[tuple[str, str], dict[str, Instant]]] = {}
+        """For each node's process, and each `reason` and topic, the time of each principal's last line."""
 
     def began(self, host: Host) -> None:
         self.uncounted[host.name] = deque()
+        self.uses[host.name] = {}
 
     def dies(self, host: Host, power: bool) -> None: ...
 
@@ -83,9 +93,31 @@ class AuditTrail:
             if type(effect) is ef.Note and effect.text in (ACCESS_DENIED, LOGIN_FAILED):
                 uncounted.append(host.mono)
             elif type(effect) is ef.Note and effect.text == AUDIT_LINE:
-                self._check_line(host.name, effect.fields)
+                if effect.fields["reason"] in (READ, WROTE):
+                    self._check_use(host, effect.fields)
+                else:
+                    self._check_line(host.name, effect.fields)
+        if type(event) is ev.Woke:
+            self._check_uses_have_lines(host)
         if uncounted and type(event) is ev.Woke and host.mono - uncounted[0] > SUMMARY_MS * MS:
             raise Violation("RefusalsAudited", f"{host.name} has no line for {len(uncounted)} refusals")
+
+    def _check_use(self, host: Host, line: dict[str, Any]) -> None:
+        logged_at = self.uses[host.name].setdefault((line["reason"], line["resource"]), {})
+        interval_ms = scaled_like("features.audit.topic_uses.INTERVAL_MS", USE_INTERVAL_MS)
+        if line["principal"] in logged_at and host.mono - logged_at[line["principal"]] < interval_ms * MS:
+            raise Violation("TopicUsesAudited", f"{host.name} repeats a line too early: {line}")
+        logged_at[line["principal"]] = host.mono
+        self.world.count(USES_JUDGED)
+
+    def _check_uses_have_lines(self, host: Host) -> None:
+        """Compare the lines with what the node counts for its metrics and for its list of writers."""
+        assert host.node is not None
+        broker = host.node.broker
+        for topic in broker.topics.values():
+            for reason, is_used in ((READ, topic.traffic.bytes_out > 0), (WROTE, topic.id in broker.writers.by_topic)):
+                if is_used and (reason, topic.name) not in self.uses[host.name]:
+                    raise Violation("TopicUsesAudited", f"{host.name} has no line that a client {reason}: {topic.name}")
 
     def _check_line(self, node: str, line: dict[str, Any]) -> None:
         if PASSWORD in str(line):

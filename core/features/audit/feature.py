@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 
 class AuditFeature(Feature["AuditLog"]):
-    """One log line for each administrative change, failed login and denied request."""
+    """One log line for each administrative change, failed login and denied request, and for uses of topics."""
 
     name = "audit"
     apis = ()
@@ -37,7 +37,10 @@ class AuditFeature(Feature["AuditLog"]):
     def node_created(self, broker: Broker) -> None:
         if not broker.config.audit_log_enable:
             return
+        from odradek.core.features.audit.topic_uses import TopicUses
+
         log = self.of(broker)
+        broker.topic_audit = TopicUses(broker.config.node_id, broker.timers)
         broker.authorizer.on_denial = log.denied
         broker.controllers.observe = log.observe_own_request
         if broker.authenticator is not None:

@@ -15,7 +15,9 @@ from typing import Final, NamedTuple
 from odradek.core.base.machine import Out
 from odradek.core.base.notes import AUDIT_LINE
 from odradek.core.base.timers import Timers
+from odradek.core.security.authorizer import AuthorizedRequest
 from odradek.core.types import MS, Instant, Now
+from odradek.core.wire.registry import APIS
 
 WINDOW_MS: Final = 10_000
 LINES_PER_SOURCE: Final = 20
@@ -53,6 +55,11 @@ class AuditLine(NamedTuple):
     reason: str | None = None
     old: Value = None
     new: Value = None
+
+
+def line_of(call: AuthorizedRequest) -> AuditLine:
+    """Return a line that has only the client and the action of a request."""
+    return AuditLine(call.session.principal, call.session.peer[0], call.client_id, APIS[call.api_key].name)
 
 
 def write(node_id: int, line: AuditLine, out: Out, count: int = 1) -> None:

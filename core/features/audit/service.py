@@ -30,6 +30,7 @@ from odradek.core.features.audit.lines import (
     AuditLine,
     FloodLimiter,
     Value,
+    line_of,
     write,
 )
 from odradek.core.features.audit.ports import AuditServices
@@ -118,7 +119,7 @@ class AuditLog:
             # DESCRIBE is checked first, to hide whether the topic exists.  A grant of DELETE implies it.
             may_delete = self.node.authorizer.allows(call.session, Operation.DELETE, resource_type, name)
             why = why if may_delete else f"needs {right(Operation.DELETE, resource_type)}"
-        line = _line_of(call)._replace(outcome=DENIED, resource_type=kind, resource=name, reason=why)
+        line = line_of(call)._replace(outcome=DENIED, resource_type=kind, resource=name, reason=why)
         if isinstance(call, Call) and call.api_key in CHANGE_READERS and self._denials.admits(line):
             line = line._replace(new=self._requested(call, kind, name))
         self._denials.write([line], call.received, out)
@@ -174,7 +175,7 @@ class AuditedRequest:
         self._log = log
         self._conn = call.session.conn
         self._received = call.received
-        self._origin = _line_of(call)
+        self._origin = line_of(call)
         self._reader = CHANGE_READERS[call.api_key]
         self._changes = list(self._reader.changes(log.node, call.body))
         self._decided: dict[object, Value] = {}
@@ -244,7 +245,7 @@ class AutomaticCreation:
         self._log = log
         self._requester = requester
         self._changes = list(CHANGE_READERS[ApiKey.CREATE_TOPICS].changes(log.node, request))
-        line = AuditLine(None, None, None, "") if cause is None else _line_of(cause)
+        line = AuditLine(None, None, None, "") if cause is None else line_of(cause)
         self._line = line._replace(action=APIS[ApiKey.CREATE_TOPICS].name, reason="automatic creation")
 
     def on_response(self, body: CreateTopicsResponse, now: Now, out: Out) -> None:
@@ -265,11 +266,6 @@ class AutomaticCreation:
             for change in self._changes:
                 self._log.changed(self._line, change._replace(routine=True), now.mono, out)
         self._requester.on_no_response(why, now, out)
-
-
-def _line_of(call: AuthorizedRequest) -> AuditLine:
-    """Return a line that has only the client and the action of a request."""
-    return AuditLine(call.session.principal, call.session.peer[0], call.client_id, APIS[call.api_key].name)
 
 
 def _with_change(line: AuditLine, change: Change) -> AuditLine:

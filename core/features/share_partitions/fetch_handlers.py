@@ -511,7 +511,7 @@ class ShareCall:
                 wanted[topic_partition] = wanted.pop(topic_partition)
                 return True
             if delivery is not None:
-                self._take(partition, delivery)
+                self._take(partition, delivery, out)
                 wanted[topic_partition] = wanted.pop(topic_partition)
                 records -= sum([after - first for first, after, _ in delivery.acquired])
                 size, served = size - delivery.size, True
@@ -524,7 +524,7 @@ class ShareCall:
                 break
         return served
 
-    def _take(self, partition: SharePartition, delivery: ShareDelivery) -> None:
+    def _take(self, partition: SharePartition, delivery: ShareDelivery, out: Out) -> None:
         result = self.result(partition.key.topic_partition)
         result.records = delivery.slices
         result.acquired_records = tuple(
@@ -537,6 +537,8 @@ class ShareCall:
         traffic = self.broker.topics_by_id[partition.key.topic_id].traffic
         traffic.fetches += 1
         traffic.bytes_out += delivery.size
+        if self.broker.topic_audit is not None:
+            self.broker.topic_audit.read(self.call, partition.leader.name, out)
 
     def abandon(self, out: Out) -> None:
         """Stop waiting."""

@@ -91,6 +91,7 @@ class SessionlessFetch:
         """The last fetch, which may still be in progress."""
         self.positions = FetchPositions(layout_of(call.version), self)
         self.view = ANY_REPLICA_VIEW
+        self._audit = broker.topic_audit
         self._served = served
         self._api = FETCH.to_bytes(2, "big") + call.version.to_bytes(2, "big")
         self._settings = b""
@@ -313,6 +314,8 @@ class SessionlessFetch:
             position.topic.advance(position, replica, records, end)
             if isinstance(replica, Leader):
                 replica.consumed(call.session.conn, call.received)
+            if self._audit is not None and (call.session.principal, replica.name) not in self._audit.reads:
+                self._audit.read(call, replica.name, out)
         self._send_records(found, out)
         return True
 

@@ -120,6 +120,7 @@ class TailFetch(ABC):
         self.repeats_high_watermarks = False
         """Whether a response has the high watermark of each partition that its request names, even if it was sent
         before. After an election, the reader's node has a new follower object, which has not received it."""
+        self._audit = broker.topic_audit
         self._sessions = sessions
         self._metric_name = metric_name
         self._served = call.session.handlers[FETCH, call.version]
@@ -299,6 +300,8 @@ class TailFetch(ABC):
                 traffic.bytes_out += records.size
                 if progress is None:  # The reader is a consumer.
                     leader.consumed(call.session.conn, call.received)
+                    if self._audit is not None and (call.session.principal, leader.name) not in self._audit.reads:
+                        self._audit.read(call, leader.name, out)
             elif progress is None:
                 offset = cached.partition.fetch_offset
                 if offset == high_watermark or (

@@ -315,20 +315,30 @@ class ProduceTask:
             if topic is not None and (
                 now.mono >= writers.reported_until or (self.lane, topic.id) not in writers.reported
             ):
-                self._report_writer(topic, now)
+                self._report_writer(topic, now, out)
             topic_response = _topic_response(name=data.name, topic_id=data.topic_id, partition_responses=tuple(results))
             pending.topics.append(topic_response)
             self.results = []
         self._finish(now, out)
         return True
 
-    def _report_writer(self, topic: Topic, now: Now) -> None:
+    def _report_writer(self, topic: Topic, now: Now, out: Out) -> None:
         """Count the client among the writers of a topic, if one of its batches for that topic was taken."""
         call = self.pending.call
         if any(not result.error_code for result in self.results):
             # A node that writes dead letters to itself gets the client id that it has at other nodes.
             client_id = call.client_id if call.session.peer[0] else f"node-{self.broker.config.node_id}"
             self.broker.writers.report(topic.id, call.session, client_id, self.body.transactional_id, now.mono)
+            if self.broker.topic_audit is not None:
+                self.broker.topic_audit.wrote(call, topic.name, out)
+
+    def _audit_unfinished_topic(self, out: Out) -> None:
+        """Report the batches that stay although the request ends in the middle of their topic."""
+        broker, call = self.broker, self.pending.call
+        if broker.topic_audit is not None and any(not result.error_code for result in self.results):
+            data = self.body.topic_data[len(self.pending.topics)]
+            if (topic := broker.topic_of(data.name, data.topic_id, call.version >= TOPIC_IDS_SINCE)) is not None:
+                broker.topic_audit.wrote(call, topic.name, out)
 
     def _rules(self, topic: Topic | None) -> Rules | None:
         """Return the rules for this request's batches in a topic, or None if all of them get the `_refusal`."""
@@ -583,6 +593,7 @@ class ProduceTask:
         broker.scheduler.cancel(self.lane, self)
         if self.schemas is not None:
             self.schemas.stop_waiting()
+        self._audit_unfinished_topic(out)
         self.pending.abandon(out)
         if self.guard is not None:
             self.guard.end()

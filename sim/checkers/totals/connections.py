@@ -8,6 +8,7 @@ from odradek.core.connections.fetch_sessions import FetchSessions
 from odradek.core.connections.reserve import SMALL_FRAME_BYTES, Reserve
 from odradek.core.connections.revocations import Revocations
 from odradek.core.connections.writers import Writers
+from odradek.core.features.audit.topic_uses import TopicUses
 from odradek.core.features.telemetry.readings import Readings
 from odradek.core.kernel.broker import Broker
 from odradek.core.metadata.admission import NodeAdmission
@@ -81,6 +82,12 @@ def watched_credentials(instances: Instances) -> Iterator[Total]:
 def topic_writers(instances: Instances) -> Iterator[Total]:
     for writers in instances.of(Writers):
         yield Total("the writers of topics", writers._count, sum(map(len, writers.by_topic.values())))
+
+
+@recounts("features/audit/topic_uses._bytes")
+def audited_topic_uses(instances: Instances) -> Iterator[Total]:
+    for uses in instances.of(TopicUses):
+        yield Total("the bytes of audited reads and writes", uses._bytes, sum(entry.size for entry in uses._entries))
 
 
 @recounts("features/telemetry/readings.series")

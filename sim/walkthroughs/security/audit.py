@@ -162,6 +162,7 @@ def _check_partitions(auditor: Auditor) -> None:
     check = auditor.check
     count = auditor.sandbox.rng.randint(1, 9)
     SandboxClient(auditor.cluster).produce(PARTITION, count)
+    auditor.expect_fields("action outcome resource reason", ("Produce", "success", "orders", "wrote records"))
     start = "log_start_offset"
     check(messages.delete_records(PARTITION, -1), Line("partition orders-0", {start: 0}, {start: count}))
     check(messages.delete_records(("orders", 2), 1), Line("partition orders-2", None, {start: 1}, MISSING))
@@ -335,6 +336,7 @@ def _check_closed_connections(auditor: Auditor) -> None:
     """A change gets exactly one line, also if its client does not wait for the response."""
     cluster = auditor.cluster
     SandboxClient(cluster).produce(PARTITION, 2)
+    auditor.expect_fields("action", ("Produce",))
     for request, resource in (
         (topic_growth("orders", 2), "orders"),
         (messages.delete_records(PARTITION, 1), "orders-0"),

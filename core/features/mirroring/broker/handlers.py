@@ -103,7 +103,10 @@ class MirrorAppendCall:
                 return False
             pending, at = self.ready[0], self.ready[0].at
             step = pending.step(now, out)
-            self.pause_ms = BACKOFF.first_ms if pending.at > at else self.pause_ms
+            if pending.at > at:
+                self.pause_ms = BACKOFF.first_ms
+                if self.broker.topic_audit is not None and pending.leader is not None:
+                    self.broker.topic_audit.wrote(self.call, pending.leader.name, out)
             if step is AppendStep.TURN_OVER:
                 return False
             if step is AppendStep.BLOCKED:

@@ -109,6 +109,7 @@ def test_the_old_value_includes_a_change_that_is_not_committed_yet():
 def test_a_request_that_is_dropped_with_its_connection_has_an_unknown_outcome():
     lab, client = audited_node()
     produce(client, "t", batch(b"x"))
+    lab.notes.clear()
     lab.hold = lambda effect: True
     client.send(filled(APIS[ApiKey.DELETE_RECORDS].request, 2, name="t", offset=1, timeout_ms=60_000))
     client.close()
@@ -185,6 +186,7 @@ def test_a_reset_and_a_deletion_keep_all_old_offsets_while_another_group_floods_
 def test_a_purge_that_deletes_nothing_has_no_line():
     lab, client = audited_node()
     produce(client, "t", batch(b"x"))
+    lab.notes.clear()
     for _ in range(3):
         client.request(filled(APIS[ApiKey.DELETE_RECORDS].request, 2, name="t", offset=1, timeout_ms=60_000))
     assert new_lines(lab, "new") == [({"log_start_offset": 1},)]
