@@ -11,6 +11,7 @@ from typing import Final
 
 import attrs
 
+from odradek.sim.checkers.mistaken_compaction import MistakenCompaction
 from odradek.sim.checkers.refinement.compaction import Compacting
 from odradek.sim.clients.client import Client, Program
 from odradek.sim.clients.compacted_topics import TABLE, WINDOW, CompactedTopics, switch_cleanup_policy
@@ -79,6 +80,7 @@ def attach(run: Simulation) -> None:
     run.model.partitions.pop(WINDOW, None)
     run.history.add("info", 0, "config", {"compacted": [run.history.key(*TABLE)]})
     topics = CompactedTopics(run.model, survives_power=table is None or table.survives_power)
+    run.watch.others.append(MistakenCompaction(run.watch.marks, TABLE[0]))
     was_in_sync = False
     run.programs |= dict(
         zip(GAPS_MS, (topics.writer, topics.idempotent_writer, topics.reader, switch_cleanup_policy), strict=True)
