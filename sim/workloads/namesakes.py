@@ -6,7 +6,8 @@ topic exists. The client reads offsets by the topic's name, as most clients do. 
 id, so that a late request cannot affect the next topic.
 
 In every other round the topic also grows. `AddedPartitionsBeginAtZero`: the group then has offset 0 in the new
-partition, whichever coordinator responds. In a plan that emulates Kafka, it has no offset there.
+partition, whichever coordinator responds. In a plan that emulates Kafka, it has no offset there, and is
+warned if it skips records (`late_reader.py`).
 
 `ReadersRewind`: a group that had an offset in the deleted topic has the offset 0 in the new one. A position in the
 deleted topic is never stored for the new one, if the commit has an old leader epoch, or comes from a member that has
@@ -40,6 +41,7 @@ from odradek.sim.clients.scripted.requests import topic_growth
 from odradek.sim.operating.acts import Operator
 from odradek.sim.plans.plan import ClientPlan, Plan, TopicPlan
 from odradek.sim.simulation import Simulation
+from odradek.sim.workloads.late_reader import LateReader
 from odradek.sim.world import Violation
 
 KIND: Final = "recreator"
@@ -89,8 +91,12 @@ def extend(plan: Plan, rng: Random) -> Plan:
 
 
 def attach(run: Simulation) -> None:
-    """Register the client."""
+    """Register the clients."""
     run.programs[KIND] = partial(_recreate, operator=run.operator, may_expire=offsets_may_expire(run.plan))
+    if run.plan.emulates_kafka:
+        reader = LateReader(run.operator, TOPIC.name)
+        run.watch.others.append(reader)
+        run.final_programs["late-reader"] = reader.skip
 
 
 def offsets_may_expire(plan: Plan) -> bool:

@@ -43,6 +43,7 @@ OBLIGED: Final[dict[str, str]] = {
     # Coordinators
     "CoordinatorLoads": "Pacer Replay",
     "SessionExpires": "Shard",
+    "SkipIsWarned": "SkipWatch",
     "TransactionTimesOut": "TxnShard",
     "TxnCoordinator.MustMarker": "MarkerDelivery",
     "LockExpires": "SharePartition",
@@ -65,7 +66,7 @@ WITHOUT_OBLIGATION: Final[dict[str, str]] = {
     "It only frees memory or descriptors, which no client can observe.": """FetchSessions SeriesExpiry Observations
         ShareShard Descriptors""",
     "It only writes a line or a report for the operator.": """LeaderlessWarning FloodLimiter AuditedRequest LossReports
-        AbsentTopics NoQuorumWarning PostponedReports SkipWatch TopicUses""",
+        AbsentTopics NoQuorumWarning PostponedReports TopicUses""",
     "It only makes later work faster.": "ReadAhead",
     "It is due after a day by default, which is longer than a run; a walkthrough shortens it.": "ProducerExpiry",
     "It ends a grace for the previous password of a node, which no plan changes.": "Authenticator",
