@@ -9,6 +9,8 @@ Invariant (WorkEnds): when faults and clients have stopped, each piece of pendin
 from collections.abc import Iterable, Iterator
 from typing import Final
 
+from odradek.core.controller.state.names import OFFSETS_TOPIC
+from odradek.core.features.groups.shard.shard import Shard
 from odradek.core.features.mirroring.key import MIRRORING
 from odradek.core.features.share_partitions.key import SHARE_PARTITIONS
 from odradek.core.features.share_partitions.states import ACQUIRED, ARCHIVING
@@ -55,6 +57,12 @@ def _of_coordinators(node: Node) -> Iterator[str]:
         for index, shard_host in coordinator.hosts.items():
             if shard_host.loading:
                 yield f"loads {topic}-{index}"
+            elif topic == OFFSETS_TOPIC and _follows_deleted_topics(shard_host.shard):
+                yield f"moves the offsets, or marks the readers, of a deleted topic in {topic}-{index}"
+
+
+def _follows_deleted_topics(shard: Shard) -> bool:
+    return shard.serving and (bool(shard.misplaced_offsets.queue) or shard.rewinding.has_work)
 
 
 def _of_share_partitions(node: Node) -> Iterator[str]:
@@ -69,6 +77,8 @@ def _of_share_partitions(node: Node) -> Iterator[str]:
             yield f"holds locks on {name}"
         if partition.in_flight_records is not None and partition.in_flight_records.records_by_state[ARCHIVING]:
             yield f"writes dead letters of {name}"
+        if not partition.users and not partition.has_paused_records:
+            yield f"keeps {name} in memory, which no session uses"
 
 
 def _of_tiering(node: Node) -> Iterator[str]:

@@ -14,6 +14,7 @@ from odradek.core.kernel.broker import Broker
 from odradek.core.metadata.admission import NodeAdmission
 from odradek.core.metadata.first_election import FirstElection
 from odradek.core.requests.produce.general import CLOSED_LANE, ProduceTask
+from odradek.core.security.sasl.exchange import StoredCredential
 from odradek.sim.checkers.totals.recount import Instances, Total, recounts, tally
 
 
@@ -73,6 +74,8 @@ def watched_credentials(instances: Instances) -> Iterator[Total]:
     for revocations in instances.of(Revocations):
         watched, of_session = revocations._by_credential.values(), revocations._of_session
         yield Total("the watched credentials", len(watched), len(set(watched).intersection(of_session.values())))
+        stored = sum(isinstance(credential, StoredCredential) for credential in revocations._by_credential)
+        yield Total("the watched credentials that the metadata can revoke", len(watched), stored)
         for credential in watched:
             own = sum(of_session.get(session) is credential for session in credential.sessions)
             yield Total("the sessions of a credential", len(credential.sessions), own)
