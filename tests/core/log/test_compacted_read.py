@@ -3,6 +3,7 @@
 from odradek.core.base.machine import Out
 from odradek.core.log.partition.compacted_read import CompactedRead, SelectedBatches
 from odradek.core.records.batch import scan
+from odradek.core.requests.fetch.general import KAFKA_GO_VERSION_MAX
 from tests.core.log.log_world import World, batch, filled
 from tests.support.compacting import LARGE, Compacted
 from tests.support.exchanges import MAX_TIMESTAMP, TS, fetched, fetching, listed
@@ -15,6 +16,15 @@ def test_if_no_record_follows_the_fetch_waits_and_then_moves_the_position() -> N
     assert not topic.wait(499).client.responses_waiting()
     data = fetched(topic.wait(1).client.take())
     assert [(header.count, header.next_offset) for _, header in scan(bytes(data.records))] == [(0, 2)]
+
+
+def test_kafka_go_gets_no_empty_batch_at_the_end_but_the_records_that_follow_it() -> None:
+    topic = Compacted().write("a=1", "a=2", "a=3", LARGE).wait()
+    topic.client.send(fetching("t", (0, 0), wait_ms=0), KAFKA_GO_VERSION_MAX)
+    assert fetched(topic.wait(1).client.take()).records
+    topic.lab.checks.lower_high_watermark(topic.lab.node.broker.leader_of("t", 0), 2)
+    topic.client.send(fetching("t", (0, 0), wait_ms=500), KAFKA_GO_VERSION_MAX)
+    assert not fetched(topic.wait(500).client.take()).records
 
 
 def test_a_lookup_by_time_finds_records_that_are_left() -> None:
