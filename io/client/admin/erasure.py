@@ -11,13 +11,14 @@
 """
 
 from collections.abc import Collection, Iterable, Mapping
+from functools import partial
 from typing import Final, NamedTuple
 
 from odradek.core.controller.state.erasure_records import ErasedRange, joined, spans_of
 from odradek.core.wire.erasure import DescribedErasures, DescribeErasuresRequest, EraseRecordsRequest, ObstacleKind
 from odradek.io.base.runtime import monotonic
 from odradek.io.client import Client, TopicPartition
-from odradek.io.client.errors import ClientError, check, error_of
+from odradek.io.client.errors import ClientError, check
 from odradek.io.client.link import Link
 from odradek.io.client.results import Results
 from odradek.io.client.tasks import sleep, together
@@ -25,6 +26,7 @@ from odradek.io.client.tasks import sleep, together
 __all__ = ["ErasedRange", "Erasure", "ErasureCounter", "ErasureStatus", "Obstacle", "ObstacleKind"]
 
 POLL_S: Final = 0.2
+PENDING_MARK: Final = "pending"
 
 
 class ErasureCounter(NamedTuple):
@@ -101,6 +103,23 @@ def erasure_counters(client: Client, topics: Iterable[str]) -> Results[TopicPart
     return client.each_leader(partitions, at_leader)
 
 
+def erasure_marks(client: Client) -> dict[TopicPartition, str]:
+    """Return a text for each partition that has ever had an erasure. Records that are read after this call are still
+    unerased while the partition has the same mark, unless that is `PENDING_MARK`.
+
+    Any broker can respond, because none of them confirms an erasure before it knows of it.
+    """
+
+    def describe() -> dict[TopicPartition, DescribedErasures]:
+        link = client.any()
+        return _describe(link, [""]) if link.has(DescribeErasuresRequest) else {}
+
+    return {
+        partition: PENDING_MARK if entry.is_pending else f"{bytes(entry.era).hex()}/{entry.number}"
+        for partition, entry in client.retry(describe).items()
+    }
+
+
 def erase_records(client: Client, erasures: Mapping[TopicPartition, Erasure]) -> Results[TopicPartition, int]:
     """Request these erasures, and return the number of each. The cluster then carries them out by itself, also after
     restarts, and they cannot be undone. Repeating a request does no harm.
@@ -110,15 +129,12 @@ def erase_records(client: Client, erasures: Mapping[TopicPartition, Erasure]) ->
     other records; INVALID_TOPIC_EXCEPTION for an internal topic; UNSUPPORTED_VERSION below feature level 12.
     """
 
-    def at_leader(link: Link, led: list[TopicPartition]) -> dict[TopicPartition, int | ClientError]:
-        results: dict[TopicPartition, int | ClientError] = {}
-        for partition in led:
-            response = link.ask(_request(partition, erasures[partition]))
-            error = error_of(response.error_code, f"partition {partition}", response.error_message)
-            results[partition] = error or response.number
-        return results
+    def request(link: Link, partition: TopicPartition) -> int:
+        response = link.ask(_request(partition, erasures[partition]))
+        check(response.error_code, f"partition {partition}", response.error_message)
+        return response.number
 
-    return client.each_leader(erasures, at_leader)
+    return client.each_leader(erasures, lambda link, led: together(led, partial(request, link)))
 
 
 def _request(partition: TopicPartition, erasure: Erasure) -> EraseRecordsRequest:
@@ -165,14 +181,17 @@ def wait_for_erasures(
 
 
 def _is_settled(status: ErasureStatus, number: int) -> bool:
-    waits_for_operator = any(obstacle.kind == ObstacleKind.TRASH for obstacle in status.obstacles)
+    # A broker still reports this obstacle for a moment after its trash has been emptied.
+    waits_for_operator = any(
+        obstacle.kind == ObstacleKind.TRASH and obstacle.node in status.trash_entries for obstacle in status.obstacles
+    )
     return status.is_confirmed(number) or status.is_abandoned(number) or waits_for_operator
 
 
 def _describe(link: Link, topics: Iterable[str]) -> dict[TopicPartition, DescribedErasures]:
     described: dict[TopicPartition, DescribedErasures] = {}
-    for topic in sorted(topics):
-        response = link.ask(DescribeErasuresRequest(topic=topic))
+    responses = together(sorted(topics), lambda topic: link.ask(DescribeErasuresRequest(topic=topic))).checked()
+    for topic, response in responses.items():
         check(response.error_code, f"the erasures of {f'topic {topic}' if topic else 'all topics'}")
         described |= {TopicPartition(entry.topic, entry.partition_index): entry for entry in response.partitions}
     return described

@@ -64,6 +64,8 @@ class SavedLog(NamedTuple):
     stable_last_batch: tuple[int, int] | None = None
     """None unless a transaction was open in the offsets of the file that this backup itself wrote. That file is then
     provisional, and this is the last offset and the checksum of the last batch in `parts`."""
+    erasures: str = ""
+    """The partition's `erasure_marks` from before its records were read; empty if it never had an erasure."""
 
     @property
     def stable(self) -> SavedLog:
@@ -201,7 +203,8 @@ def write_manifest(home: Path, manifest: Manifest) -> None:
 
 def _log_row(log: SavedLog) -> dict[str, Any]:
     entry = log._asdict() | {"parts": [part._asdict() for part in log.parts]}
-    return {name: value for name, value in entry.items() if name not in ("parts", "stable_last_batch") or value}
+    optional = ("parts", "stable_last_batch", "erasures")
+    return {name: value for name, value in entry.items() if name not in optional or value}
 
 
 def read_manifest(home: Path) -> Manifest:
@@ -239,7 +242,8 @@ def _topic(entry: Any) -> SavedTopic:
         last = _last_batch(log.get("last_offset", -1), log.get("last_crc", 0))
         stable_last = _last_batch(*log["stable_last_batch"]) if "stable_last_batch" in log else None
         parts = tuple(map(_part, log.get("parts", ())))
-        logs.append(SavedLog(start, end, size, largest, codec, _text(log["sha256"]), *last, parts, stable_last))
+        saved = SavedLog(start, end, size, largest, codec, _text(log["sha256"]), *last, parts, stable_last)
+        logs.append(saved._replace(erasures=_text(log.get("erasures", ""))))
     if not re.fullmatch(r"[A-Za-z0-9_-]+", entry["folder"]) or any(log.codec >= len(CODEC_NAMES) for log in logs):
         raise ValueError(f"the entry with the folder {entry['folder']!r} is invalid")
     configs = _texts(entry["configs"])

@@ -3,7 +3,8 @@ backup is complete by itself.
 
 Invariant: a file is taken over only if it is intact, its topic has the same id, and the cluster still has the last
 batch of its log. It is linked only if the cluster still has all its records, and otherwise rewritten without those that
-are deleted. A compacted topic is always saved anew: tombstones may have expired since.
+are deleted. A compacted topic is always saved anew: tombstones may have expired since. So is a partition that has had
+an erasure, because the cluster does not remember which records that has removed.
 """
 
 import os
@@ -16,6 +17,7 @@ from typing import NamedTuple
 from odradek.core.records.batch import parse
 from odradek.io.base.reporting import Reporter
 from odradek.io.client import Client, TopicPartition
+from odradek.io.client.admin.erasure import PENDING_MARK
 from odradek.io.client.coverage import vanished_among
 from odradek.io.client.errors import ClientError
 from odradek.io.tools.backup.archive import (
@@ -99,6 +101,8 @@ def _intact_log(
     old = topic.logs[partition.partition].stable
     if topic.is_compacted or planned.is_compacted or old.start > log.start or old.last_offset < log.start:
         return None
+    if old.erasures != log.erasures or log.erasures == PENDING_MARK:
+        return None
     old_path = log_path(earlier.home, topic.folder, partition.partition)
     files = [(file, part) for file, part in files_of(old_path, old) if part.end > log.start]
     with suppress(OSError):
@@ -114,7 +118,7 @@ def _taken_over(partition: TopicPartition, old: _OldLog, planned: SavedLog, path
     parts = []
     for file, part in old.files:
         if may_link(partition, file, planned):
-            _link(file, part_path(path, part))
+            link_or_copy(file, part_path(path, part))
             parts.append(part)
             continue
         live = part._replace(start=max(part.start, log.start))
@@ -132,7 +136,7 @@ def may_link(partition: TopicPartition, file: Path, planned: SavedLog) -> bool:
     return first is None or batch_without(partition, first, [range(planned.start)]) is first
 
 
-def _link(old: Path, new: Path) -> None:
+def link_or_copy(old: Path, new: Path) -> None:
     """Make a hard link, or a copy where the file system cannot link the file."""
     try:
         os.link(old, new)

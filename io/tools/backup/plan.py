@@ -14,6 +14,7 @@ from odradek.core.features.mirroring.client.state import NameFilter
 from odradek.core.types import NO_TOPIC_ID
 from odradek.io.client import Client, Topic, TopicPartition
 from odradek.io.client.admin.configs import TOPIC, ConfigEntry, read_configs
+from odradek.io.client.admin.erasure import erasure_marks
 from odradek.io.client.admin.offsets import EARLIEST, LATEST, list_offsets
 from odradek.io.client.admin.topics import replication_factors
 from odradek.io.client.coverage import Coverage
@@ -83,12 +84,14 @@ class Plan:
 
     def _spans(self, partitions: list[TopicPartition]) -> dict[TopicPartition, SavedLog]:
         """Return the start offset and the last stable offset of each available partition."""
-        starts = list_offsets(self._client, dict.fromkeys(partitions, EARLIEST))
+        starts, marks = both(
+            lambda: list_offsets(self._client, dict.fromkeys(partitions, EARLIEST)), lambda: erasure_marks(self._client)
+        )
         ends = list_offsets(self._client, dict.fromkeys(starts.succeeded, LATEST), committed=True)
         for at, error in (starts.errors | ends.errors).items():
             self.gaps[f"partition {at} was not saved: {error}"] = at.topic
         first = starts.succeeded
-        return {at: SavedLog(first[at], end) for at, end in ends.succeeded.items()}
+        return {at: SavedLog(first[at], end, erasures=marks.get(at, "")) for at, end in ends.succeeded.items()}
 
     def create_folders(self) -> None:
         for topic in self.topics.values():

@@ -5,7 +5,9 @@ Invariant: a record that stays keeps its offset. No file is changed in place, be
 
 import hashlib
 import os
+from bisect import bisect_left, bisect_right
 from collections.abc import Iterator, Sequence
+from operator import attrgetter
 from pathlib import Path
 
 from odradek.core.errors import Refused
@@ -22,15 +24,17 @@ from odradek.io.tools.backup.archive import RECORD_BYTES_MAX, SavedPart
 
 def batch_without(partition: TopicPartition, batch: Buffer, removed: Sequence[range]) -> Buffer | None:
     """Return the batch without its records at the `removed` offsets: the same object if it has none of them, and None
-    if it has no others. Raises `ClientError` if the batch must be unpacked, and cannot be."""
+    if it has no others. The ranges are sorted, and do not overlap. Raises `ClientError` if the batch must be unpacked,
+    and cannot be."""
     header = parse(batch)
-    overlapping = [span for span in removed if span.start < header.next_offset and header.base_offset < span.stop]
+    first = bisect_right(removed, header.base_offset, key=attrgetter("stop"))
+    overlapping = removed[first : bisect_left(removed, header.next_offset, key=attrgetter("start"))]
     if not overlapping:
         return batch
     if any(header.base_offset in span and header.last_offset in span for span in overlapping):
         return None
     offsets = (record.offset for record in unpacked(partition, batch, omit=True))
-    stays = [not any(offset in span for span in overlapping) for offset in offsets]
+    stays = [not _is_among(offset, overlapping) for offset in offsets]
     if not any(stays):
         return None
     if all(stays):
@@ -41,6 +45,11 @@ def batch_without(partition: TopicPartition, batch: Buffer, removed: Sequence[ra
     except Refused as error:
         raise ClientError(f"the batch at offset {header.base_offset} of {partition} cannot be read: {error}") from None
     return thinned(header, bytes(body), stays, header.delete_horizon)
+
+
+def _is_among(offset: int, spans: Sequence[range]) -> bool:
+    index = bisect_right(spans, offset, key=attrgetter("stop"))
+    return index < len(spans) and offset in spans[index]
 
 
 def batch_before(partition: TopicPartition, batch: Buffer, end: int) -> Buffer | None:
