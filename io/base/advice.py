@@ -16,7 +16,7 @@ RECOMMENDED_COMMAND = re.compile(r"(?<=`)odradek [^`]+(?=`)|(?<=\(see )odradek c
 
 CLUSTER_COMMAND = re.compile(
     r"odradek (?:acl|apply|backup|broker|cluster(?! dev| serve)|consume|export|fault|group|mirror|partition|produce"
-    r"|quota|restore|sql|token|topic|trash|txn|user)(?: |$)"
+    r"|quota|restore|sql|token|topic|trash|erase|txn|user)(?: |$)"
 )
 """The beginnings of the commands that connect to brokers.  The others, such as `odradek log`, have no option `-b`."""
 

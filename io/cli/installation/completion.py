@@ -27,7 +27,7 @@ PLAIN_NAME = re.compile(r"[\w.@+][\w.@+-]*", re.ASCII)
 TOPIC_VERBS = ("describe", "alter", "delete", "size", "delete-records", "clean", "replay", "keep-local")
 GROUP_VERBS = ("describe", "explain", "alter", "reset-offsets", "delete")
 ARGUMENTS: dict[tuple[str, ...], str] = {
-    **{(command,): "TOPIC" for command in ("consume", "produce", "export")},
+    **{(command,): "TOPIC" for command in ("consume", "produce", "export", "erase")},
     **{("topic", verb): "TOPIC" for verb in TOPIC_VERBS},
     **{("group", verb): "GROUP" for verb in GROUP_VERBS},
 }

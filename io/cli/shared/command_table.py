@@ -13,6 +13,7 @@ COMMANDS_BY_TASK = {
         "consume": ("odradek.io.cli.records.consume", "read records"),
         "sql": ("odradek.io.cli.records.sql", "query topics with SQL"),
         "export": ("odradek.io.cli.records.export", "write a topic into Parquet files"),
+        "erase": ("odradek.io.cli.records.erase", "erase single records from a cluster or a backup, and confirm it"),
     },
     "Manage topics and applications": {
         "topic": ("odradek.io.cli.manage.topic", "create, list, describe, alter and delete topics"),

@@ -91,7 +91,7 @@ WITHOUT_ROW = {
         *("group explain", "group alter", "group delete", "consume", "sql", "export", "partition reassign"),
         *("kafka-delete-records", "kafka-reassign-partitions", "/create-topic", "/settings", "/add-partitions"),
         *("/purge-topic", "/delete-topic", "/produce", "/change-setting", "/delete-group", "/messages", "/message"),
-        *("/query", "/group", "/partitions", "/consumers"),
+        *("/query", "/group", "/partitions", "/consumers", "erase"),
     ),
     "It works on neither topics nor groups.": (
         *("broker describe", "broker alter", "version", "cluster upgrade", "acl add", "acl list", "acl remove"),

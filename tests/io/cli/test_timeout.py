@@ -67,6 +67,7 @@ ARGUMENTS = {
     "token expire": "x",
     "backup": "new-backup",
     "restore": "saved",
+    "erase": "t --key k --execute",
     "mirror run": "--from ADDRESS",
     "mirror verify": "--from ADDRESS",
     "mirror promote": "--force",

@@ -119,6 +119,8 @@ COMMANDS = [
         lambda view: [(at.partition, len(log.committed)) for at, log in view.logs if log.committed],
         is_sum=True,
     ),
+    Printed("erase {topic} --where n>0", rf"^{T} {N} {N} matched", View.written_counts, is_sum=True),
+    Printed("erase --status", rf"^{T}", always()),
     Printed("apply --export", rf"^- name: {T}", lambda view: view.topics),
     # A backup is made for the day on which the cluster is gone, so it is right only with all that the cluster has.
     Printed("backup {path}", rf"^Saved {N} topic", lambda view: [len(view.world.topics)], is_sum=True),

@@ -84,6 +84,10 @@ class View(NamedTuple):
     def written(self) -> list[int]:
         return [number for _, log in self.logs for number in log.numbers(Fate.COMMITTED, Fate.OPEN, Fate.ABORTED)]
 
+    def written_counts(self) -> Facts:
+        counts = {at: len(log.numbers(Fate.COMMITTED, Fate.OPEN, Fate.ABORTED)) for at, log in self.logs}
+        return [(*at, count) for at, count in counts.items() if count]
+
     def replication_verdict(self) -> str:
         factors = [self.world.coordinator_replicas, *(len(log.replicas) for _, log in self.all_logs)]
         return "passed" if min(factors) == len(NODES) else "failed"

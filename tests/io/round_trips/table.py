@@ -87,6 +87,7 @@ STEPS: list[Row | Callable[[Scene], None]] = [
     *rows("topic alter t0 -c retention.ms=30d", "partition list", "broker list", "broker describe 1", "version"),
     *rows("broker alter --defaults -c log.retention.ms=999999999", "cluster describe", "cluster rebalance --sample 1"),
     *rows("cluster upgrade", "partition losses", "group explain g0", needs_odradek=True),
+    *rows("erase TOPICS --key nobody", "erase --status", needs_odradek=True),
     Row("cluster health", codes=(0, 1)),
     Row("cluster check", codes=(1, 3)),
     *rows("group list", "group describe GROUPS"),

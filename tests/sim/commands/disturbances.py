@@ -13,6 +13,7 @@ from tests.sim.commands.processes import Action, Command, Step
 
 KINDS = ("kill_after", "second_command", "lost_response", "node_fault", "kill_before", "node_down")
 """The names of the methods of `Disturbances`."""
+AT_REQUESTS = ("lost_response", "node_fault", "node_down")
 NODE_FAULTS = ("node-kill", "node-stop", "node-pause", "node-alone", "node-reset")
 READING = re.compile("ApiVersions|Metadata|FindCoordinator|Describe|List|Fetch|print")
 """Found in the names of the steps that change nothing."""
@@ -40,9 +41,10 @@ class Disturbances:
         """Aim each kind at one of the `steps` of an undisturbed run. The name of the step is drawn first, so that one
         commit is not hidden among a hundred polls."""
         actions: dict[Step, Action] = {}
-        for kind in kinds:
-            needs_request = kind in ("lost_response", "node_fault", "node_down")
-            candidates = [step for step in steps if step.is_request or not needs_request]
+        has_requests = any(step.is_request for step in steps)  # A command may work only on files.
+        for drawn in kinds:
+            kind = drawn if has_requests or drawn not in AT_REQUESTS else "kill_after"
+            candidates = [step for step in steps if step.is_request or kind not in AT_REQUESTS]
             names = sorted({step.name for step in candidates})
             weights = [1 if READING.search(name) else CHANGING_WEIGHT for name in names]
             (name,) = self._randomness.choices(names, weights)

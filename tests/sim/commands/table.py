@@ -6,13 +6,15 @@ from collections import Counter
 
 from tests.sim.commands.harness import SEEDS, run_seeds
 from tests.sim.commands.row import Row
-from tests.sim.commands.rows import apply, backups, exports, groups, mirror, registry, replicas
+from tests.sim.commands.rows import apply, backups, erasure, exports, groups, mirror, registry, replicas
 
 ROWS: dict[str, type[Row]] = {
     "backup": backups.Backup,
     "backup-transactions": backups.BackupBesideTransactions,
     "restore": backups.Restore,
     "restore-new-offsets": backups.RestoreWithNewOffsets,
+    "erase": erasure.Erase,
+    "erase-backup": erasure.EraseFromBackup,
     "apply-prune": apply.ApplyPrune,
     "apply-unattended": apply.ApplyUnattended,
     "rebalance": replicas.Rebalance,
