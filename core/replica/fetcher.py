@@ -164,6 +164,9 @@ class Fetcher:
             self._awaiting_write.pop(follower.partition, None)
             self._changed[follower.partition] = None
             self.fetch_if_due(now, out)
+        elif follower.backoff_until > now.mono:  # A truncation that has waited for the disk may end in a back-off.
+            self._pauses.set(follower.partition, follower.backoff_until)
+            self._pauses_changed()
 
     def expect_response(self, now: Instant) -> None:
         """Begin to measure how long the leader takes to respond, unless that has begun."""

@@ -189,6 +189,7 @@ class Replicas:
             follower.advance_emptying(EmptyingEvent.CONTROLLER_RESPONDED)
             if not follower.log.closed:
                 self.recopy_if_ready(follower, now, out)
+                self.fetchers.moved(follower, now, out)  # A follower that has given up a truncation is in no fetch.
 
     def damaged(self, log: str, now: Now, out: Out) -> Leader | Follower | None:
         """Handle `LogQuarantined`: returns the replica of the log.  It stops serving, and requests its removal from the

@@ -11,7 +11,7 @@ from odradek.core.log.facts import LogMoved, StartDurable
 from odradek.core.replica.context import ReplicaContext
 from odradek.core.replica.fetcher import ARRIVING_MS, Fetcher, ReplicaRequester
 from odradek.core.replica.follower import Follower
-from odradek.core.types import Now, TopicPartition
+from odradek.core.types import MS, Now, TopicPartition
 from odradek.core.wire.fetch import FetchableTopicResponse, FetchRequest, FetchResponse, PartitionData
 from tests.core.log.log_world import World
 from tests.core.replica.replica_bench import CONFIG, ME
@@ -189,3 +189,19 @@ def test_no_second_fetch_is_sent_while_a_long_response_arrives(progress_ago_ms: 
     pair.fetcher.fetch_if_due(pair.world.now, Out())
 
     assert len(pair.askers) == in_flight
+
+
+def test_a_partition_that_backs_off_between_two_fetches_is_fetched_again() -> None:
+    """A truncation that has waited for the disk backs off if compaction has rewritten the log meanwhile."""
+    pair = Pair()
+    follower, backoff_ms = pair.followers[A], 100
+    follower.truncate_to = 0
+    pair.answer((A, PartitionData()))
+    assert [topic.topic_id for topic in pair.asked[-1].forgotten_topics_data] == [A.topic_id]
+
+    follower.truncate_to = None
+    follower.backoff_until = pair.world.now.mono + backoff_ms * MS
+    pair.fetcher.moved(follower, pair.world.now, Out())
+    pair.pass_time(backoff_ms)
+
+    assert [topic.topic_id for topic in pair.asked[-1].topics] == [A.topic_id]
