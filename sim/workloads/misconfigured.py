@@ -75,7 +75,7 @@ def _check_copies_elsewhere(run: Simulation, bucket: SimulatedBucket) -> None:
             continue
         elsewhere = uploaded.union(*[intact(disk, partition.log) for disk in disks], *partition.unsynced.values())
         alone = run.account.entries[name].committed - elsewhere - partition.copies.struck()
-        offsets = [record.offset for record in alone]
+        offsets = [record.offset for record in alone if not partition.deletions.was_requested(record.offset)]
         if partition.had_min_isr_of_one:  # A leader then also commits records that no follower has reached yet.
             replicated_end = max(end_offset(disk, partition.log) for disk in disks)
             offsets = [offset for offset in offsets if offset < replicated_end]

@@ -59,6 +59,10 @@ class Deletions:
         """Whether a rule of this partition depends on what is appended later."""
         return self.is_compacted or self.retention_bytes >= 0
 
+    def was_requested(self, offset: int) -> bool:
+        """Return whether a client has asked for the deletion or the erasure of the record at this offset."""
+        return offset < self.requested or offset in self.erased
+
     def request(self, offset: int) -> None:
         """Observe the offset of a DeleteRecords request."""
         if offset == HIGH_WATERMARK:
