@@ -7,6 +7,7 @@ import attrs
 
 from odradek.core.controller.state.image import GROUP_RESOURCE
 from odradek.core.errors import ErrorCode
+from odradek.core.types import UNCHOSEN_IN_NEW_TOPIC
 from odradek.core.wire import share_state as wire
 from odradek.sim.clients.contents import filled
 from odradek.sim.clients.scripted.share_session import OPENING, Acknowledgement
@@ -30,6 +31,8 @@ DELETE: Final = wire.DeleteShareGroupStateRequest
 SUMMARIZE: Final = wire.ReadShareGroupStateSummaryRequest
 AVAILABLE, ACKNOWLEDGED, ARCHIVING, ARCHIVED = 0, 2, 3, 4
 """The delivery states that are stored."""
+MEANINGLESS_START: Final = UNCHOSEN_IN_NEW_TOPIC - 1
+"""The highest start offset that has no meaning of its own, and so counts as -1."""
 SWEEP_MS: Final = 300_000
 """The state of a deleted topic is deleted within this time."""
 BUDGET_BYTES: Final = 10_000
@@ -98,7 +101,7 @@ class CoordinatorModel:
             partition=index,
             state_epoch=max(1, stored.state_epoch + rng.choice((-1, 0, 0, 0, 0, 1))),
             leader_epoch=max(0, stored.leader_epoch + rng.choice((-1, 0, 0, 0, 1))),
-            start_offset=rng.choice((-2, -1, 0, stored.start + 1, stored.start + 2)),
+            start_offset=rng.choice((MEANINGLESS_START, -1, 0, stored.start + 1, stored.start + 2)),
             state_batches=tuple(
                 state_batch(first, first + rng.randrange(4), rng.choice(states), rng.randrange(3)) for first in firsts
             ),
