@@ -75,7 +75,7 @@ def test_a_deletion_is_answered_once_a_power_cut_cannot_undo_it() -> None:
 def test_the_timeout_begins_when_it_is_the_turn_of_the_request() -> None:
     lab, client = three()
     lab.hold = is_journal_sync
-    client.send(fetching("t", (0, 3), wait_ms=2_000), 12)
+    client.send(fetching("t", (0, 3), wait_ms=2_000, min_bytes=2), 12)  # With 1, the next request would end its wait.
     client.send(deleting((0, 2), timeout_ms=100))
     lab.sleep(2_050)
     assert client.responses_waiting() == 1
