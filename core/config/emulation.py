@@ -84,8 +84,9 @@ class Emulation(NamedTuple):
     added_partition_has_no_offset: bool = False
     """A group gets no offset 0 in an added partition, so its reset policy applies."""
     recreated_topic_has_no_offset: bool = False
-    """A group that was reading a deleted topic gets no offset 0 in its namesake, and does not rebalance for it. Nor
-    may its members name the namesake by the deleted topic's id."""
+    """A group that was reading a deleted topic gets no offset 0 in its namesake, and does not rebalance for it."""
+    deleted_topic_id_is_unknown: bool = False
+    """The members of a group may not name a recreated topic by the id of the deleted one."""
     overdue_offsets_expire: bool = False
     """Offsets expire after the default retention too, unless `offsets.retention.overdue.groups` is set."""
     retention_has_one_start: bool = False
