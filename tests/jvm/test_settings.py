@@ -23,6 +23,7 @@ from tests.support.waiting import wait_until
 
 OTHER_DEFAULTS = {
     "group.initial.rebalance.delay.ms",
+    "group.streams.initial.rebalance.delay.ms",
     "listeners",
     "log.dir",
     "node.id",

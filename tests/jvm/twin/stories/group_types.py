@@ -129,6 +129,8 @@ def every_api_to_every_type_of_group(t):
                 # A consumer can join a classic group.  If both members read one topic, the random id of the classic
                 # member would decide which partition Kafka gives to the new one.
                 group = make_group(t, kind, f"{kind}-{other}", classic_topic="anchor")
+                if other == "streams":  # By default, only Kafka delays the first assignment.
+                    configure(t, group, WITHOUT_DELAYS)
                 with contextlib.suppress(Diverged):
                     t.request(api, f"first to_{kind}", 1, group_id=group, member_id="new", **first_heartbeat(t, other))
 
