@@ -12,15 +12,12 @@ from odradek.core.controller.state.erasure_records import NO_ERASURES
 from odradek.core.features.erasure.controller import REPORTS_MAX
 from odradek.core.features.erasure.ports import ErasureServices
 from odradek.core.features.erasure.stamps import Stamps
-from odradek.core.features.erasure.thinning import WAITS_FOR_WORKER
+from odradek.core.features.erasure.thinning import REVIEW_MS, WAITS_FOR_WORKER
 from odradek.core.features.erasure.watch import ErasureWatch
 from odradek.core.log.partition.log import Log
 from odradek.core.types import MS, Instant, Now, TopicPartition
 from odradek.core.wire.erasure import AlterErasuresRequest, ErasureReport
 
-REVIEW_MS: Final = 500
-"""The interval at which all watched partitions are reviewed. A change of its metadata has a partition reviewed at
-once."""
 REVIEW_WORK: Final = 60
 REQUEST_TIMEOUT_MS: Final = 10_000
 

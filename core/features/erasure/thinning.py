@@ -25,7 +25,11 @@ from odradek.core.replica.leader import Leader
 from odradek.core.types import MS, Instant, Now, Offset
 from odradek.core.wire.erasure import ObstacleKind
 
-RETRIES: Final = ExponentialBackoff(first_ms=1000, max_ms=60_000)
+REVIEW_MS: Final = 500
+"""The interval at which all watched partitions are reviewed. A change of its metadata has a partition reviewed at
+once."""
+RETRY_REVIEWS_MAX: Final = 120
+"""After a failed pass, the next waits for two reviews. That doubles with each failure, up to this number."""
 
 ERASED: Final = "records erased from a segment"
 PASS_FAILED: Final = "the erasure of records from a segment failed, it is tried again"
@@ -169,7 +173,7 @@ class Thinning:
         pass_end, self._pass_end = self._pass_end, None
         assert pass_end is not None
         if failure:
-            pause_ms = RETRIES.pause_ms(self._failures)
+            pause_ms = ExponentialBackoff(2 * REVIEW_MS, RETRY_REVIEWS_MAX * REVIEW_MS).pause_ms(self._failures)
             self._failures += 1
             self._retry_at = now.mono + pause_ms * MS
             self._failure = Obstacle(ObstacleKind.FAILED, f"cannot rewrite a segment ({failure}), and tries again")
