@@ -368,7 +368,9 @@ def future_timestamp(stage):
     stage.create(configs={"message.timestamp.after.max.ms": str(2**63 - 1)})
     stage.write(1, timestamp=int(time.time() * 1000) + YEAR_MS)
     stage.write(5)
-    assert "in the future" in stage.must(f"topic delete-records {stage.name} --before @-0s")
+    deletion = stage.odradek(f"topic delete-records {stage.name} --before @-0s")
+    assert deletion.returncode == 1
+    assert "in the future" in deletion.stderr
     assert "in the future" in stage.must(f"topic alter {stage.name} -c retention.ms=1 --dry-run")
 
 
