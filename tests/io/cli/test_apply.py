@@ -153,7 +153,8 @@ def test_the_export_leaves_out_an_acl_without_effect_and_says_so(apply, broker, 
     with Client(broker.bootstrap_servers) as client:
         client.create_acls([acl])
 
-    exported = odradek.ok("apply", "--export")
+    exported = odradek("apply", "--export")
 
+    assert exported.code == 1
     assert "User:old" in exported.err
     assert "undeclared ACL of User:old" in odradek.ok("apply", "-", stdin=exported.bytes).out
