@@ -31,7 +31,7 @@ class Results[K, V](dict[K, V | ClientError]):
         return self.available(subject) if self.succeeded else self.checked()
 
     def ignoring_errors(self, *, because: str) -> dict[K, V]:
-        """Return the values of the items that have succeeded. `because` tells the reader why that misleads nobody."""
+        """Return the values of the items that have succeeded. `because` is the reason why the errors are harmless."""
         return self.succeeded
 
     def checked(self) -> dict[K, V]:

@@ -10,7 +10,7 @@ from odradek.sim.testing.observing.following import Action, Followed, History
 from odradek.sim.testing.observing.observed import program_of_life
 
 SIBLINGS_MAX: Final = 200
-"""So many records of a topic are examined to decide whether another topic is a detour for them."""
+"""The number of records of a topic that are examined to decide whether another topic is a detour for them."""
 
 
 def detour_of(history: History, record: Followed, target: str) -> list[Followed]:

@@ -10,7 +10,7 @@ from odradek.sim.testing.observing.observed import CALL_ERROR, CALL_NO_REPLY, CA
 from odradek.sim.testing.services.faults import Fault
 
 ACKNOWLEDGEMENTS: Final = (observed.COMMIT_SENT, observed.RESPONSE, observed.SERVICE_REPLY)
-"""After these moments, nobody gives the service its input again."""
+"""After these moments, the input is not delivered to the service again."""
 CALLS_WITH_EFFECT: Final = (*WRITES, observed.SERVICE_CALL)
 ANY_MOMENT: Final = ("",)
 LIKELIEST_FIRST: Final = (
