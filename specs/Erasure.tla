@@ -19,19 +19,27 @@
 (*    metadata keeps only that stamp.                                      *)
 (*  - A log with a lower stamp, as from a snapshot, is copied again.  Its  *)
 (*    files go to the trash, which only an operator empties.               *)
+(*  - In a tiered topic, the leader uploads no pending record.  It replaces*)
+(*    the tier by a thinned one before it reports, even if nothing changes:*)
+(*    the new number makes garbage of all uploads that were not committed. *)
+(*  - A broker reports only when its own puts have ended, and the bucket   *)
+(*    has no garbage.  So a deposed leader vouches for its late upload.    *)
 (*                                                                         *)
 (* Assumption: a log with a lower stamp does not lead.  If it is the last  *)
 (* one, it does, with the erased records, and its broker warns of that.    *)
+(* Assumption: a broker knows when its puts can no longer take effect.  The*)
+(* code waits for a fixed time after a put has failed, and after a start.  *)
 (*                                                                         *)
 (* Not modelled: the ISR (see PartitionReplication), so any replica may be *)
 (* elected, and any record counts as committed; the gate before a copy     *)
-(* (see Gate); purged records, compacted topics and the bucket.            *)
+(* (see Gate); purged records and compacted topics; local retention and    *)
+(* the tree of objects (see Tiering), so one object has a whole tier.      *)
 (***************************************************************************)
 EXTENDS Integers, Sequences, FiniteSets
 
 CONSTANTS
     Brokers,
-    Acts,                             \* the faults that may happen
+    Acts,                             \* the faults that may happen, and "tier" for a tiered topic
     MaxLength, MaxFaults, MaxNumber   \* bounds of the small model
 
 VARIABLES
@@ -42,6 +50,9 @@ VARIABLES
     stamp, snapshot,
     response,   \* for each broker, the batch that is on its way to it
     era, epoch, leader, number, pending, reports, leaderEnd, confirmed,     \* the metadata
+    tier,       \* the object that the metadata names
+    bucket,     \* the objects that exist
+    put,        \* for each broker, the object that is on its way to the bucket, also after a crash
     found,      \* what a client has read
     requested, erased, restored, overwritten,     \* history
     faults
@@ -50,7 +61,9 @@ disks    == <<log, pass, unswapped, spare, stamp>>
 roles    == <<era, epoch, leader>>
 erasure  == <<number, pending, reports, leaderEnd, confirmed>>
 history  == <<requested, erased, restored, overwritten>>
-vars     == <<disks, snapshot, response, roles, erasure, found, history, faults>>
+local    == <<disks, snapshot, response, roles, erasure, found, history, faults>>
+remote   == <<tier, bucket, put>>
+vars     == <<local, remote>>
 
 (* A record is identified by its era, its offset and its leader epoch.  A log does not know the first of these. *)
 Id(l, o)   == <<l[o].era, o, l[o].epoch>>
@@ -66,7 +79,12 @@ All(value)   == [b \in Brokers |-> value]
 (* The records in all files of a broker. *)
 Files(b)     == Kept(log[b]) \union spare[b] \union UNION {Kept(u.log) : u \in {v \in unswapped[b] : v.exists}}
 
+(* An object has the number that it would give the tier, and the stamp of the last erasure that has thinned it. *)
+NoTier  == [number |-> 0, epoch |-> 0, log |-> <<>>, thinned |-> <<0, 0>>]
+Garbage == {o \in bucket : o.number <= tier.number /\ o # tier}
+
 Init ==
+    /\ tier = NoTier /\ bucket = {} /\ put = All({})
     /\ log = All(<<>>) /\ pass = All({}) /\ unswapped = All({}) /\ spare = All({}) /\ stamp = All(<<0, 0>>)
     /\ snapshot = {} /\ response = All({})
     /\ era = 0 /\ epoch = 1 /\ leader = CHOOSE b \in Brokers : TRUE
@@ -79,34 +97,34 @@ Init ==
 Produce ==
     /\ Len(log[leader]) < MaxLength /\ unswapped[leader] = {}     \* defensive: they only bound the model
     /\ log' = [log EXCEPT ![leader] = Append(@, [era |-> era, epoch |-> epoch, kept |-> TRUE])]
-    /\ UNCHANGED <<pass, unswapped, spare, stamp, snapshot, response, roles, erasure, found, history, faults>>
+    /\ UNCHANGED <<pass, unswapped, spare, stamp, snapshot, response, roles, erasure, found, history, faults, remote>>
 
 Agrees(b) == Ids(log[b]) \subseteq Ids(log[leader])
 
 Fetch(b) ==
     /\ Agrees(b) /\ Len(log[b]) < Len(log[leader]) /\ ~Outdated(b)     \* defensive: see PartitionReplication
     /\ response' = [response EXCEPT ![b] = {[at |-> Len(log[b]), batch |-> log[leader][Len(log[b]) + 1]]}]
-    /\ UNCHANGED <<disks, snapshot, roles, erasure, found, history, faults>>
+    /\ UNCHANGED <<disks, snapshot, roles, erasure, found, history, faults, remote>>
 
 Receive(b) ==
     \E r \in response[b] :
         /\ unswapped[b] = {}     \* defensive: it only bounds the model
         /\ log' = [log EXCEPT ![b] = IF r.at = Len(@) THEN Append(@, r.batch) ELSE @]
         /\ response' = [response EXCEPT ![b] = {}]
-        /\ UNCHANGED <<pass, unswapped, spare, stamp, snapshot, roles, erasure, found, history, faults>>
+        /\ UNCHANGED <<pass, unswapped, spare, stamp, snapshot, roles, erasure, found, history, faults, remote>>
 
 Truncate(b) ==
     /\ ~Agrees(b) /\ unswapped[b] = {}     \* defensive: see PartitionReplication
     /\ log' = [log EXCEPT ![b] = SubSeq(@, 1, Len(@) - 1)]
     /\ spare' = [spare EXCEPT ![b] = @ \union (Kept(log[b]) \ Kept(log'[b]))]
-    /\ UNCHANGED <<pass, unswapped, stamp, snapshot, response, roles, erasure, found, history, faults>>
+    /\ UNCHANGED <<pass, unswapped, stamp, snapshot, response, roles, erasure, found, history, faults, remote>>
 
 CopyAgain(b) ==
     /\ Outdated(b) /\ unswapped[b] = {}     \* defensive: for other logs, this is Wipe
     /\ log' = [log EXCEPT ![b] = <<>>]
     /\ spare' = [spare EXCEPT ![b] = @ \union Kept(log[b])]
     /\ stamp' = [stamp EXCEPT ![b] = confirmed]
-    /\ UNCHANGED <<pass, unswapped, snapshot, response, roles, erasure, found, history, faults>>
+    /\ UNCHANGED <<pass, unswapped, snapshot, response, roles, erasure, found, history, faults, remote>>
 
 -----------------------------------------------------------------------------
 (* The erasure. *)
@@ -114,7 +132,7 @@ CopyAgain(b) ==
 Search ==
     /\ found = {} /\ number < MaxNumber     \* defensive: they only bound the model
     /\ \E r \in Kept(log[leader]) : found' = {r}
-    /\ UNCHANGED <<disks, snapshot, response, roles, erasure, history, faults>>
+    /\ UNCHANGED <<disks, snapshot, response, roles, erasure, history, faults, remote>>
 
 Request ==
     \E r \in found :
@@ -122,12 +140,12 @@ Request ==
         /\ r[2] <= Len(log[leader]) /\ log[leader][r[2]].epoch = r[3]     \* defensive: it only rejects a wrong request
         /\ pending' = pending \union {<<r[2], r[3]>>} /\ number' = number + 1
         /\ reports' = {} /\ found' = {} /\ requested' = requested \union {r}
-        /\ UNCHANGED <<disks, snapshot, response, roles, leaderEnd, confirmed, erased, restored, overwritten, faults>>
+        /\ UNCHANGED <<disks, snapshot, response, roles, leaderEnd, confirmed, erased, restored, overwritten, faults, remote>>
 
 Thin(b) ==
     /\ Thinned(log[b]) # log[b] /\ pass[b] = {}     \* defensive: else there is nothing to do
     /\ pass' = [pass EXCEPT ![b] = {[input |-> log[b], output |-> Thinned(log[b])]}]
-    /\ UNCHANGED <<log, unswapped, spare, stamp, snapshot, response, roles, erasure, found, history, faults>>
+    /\ UNCHANGED <<log, unswapped, spare, stamp, snapshot, response, roles, erasure, found, history, faults, remote>>
 
 Swap(b) ==
     \E p \in pass[b] :
@@ -137,25 +155,25 @@ Swap(b) ==
         /\ unswapped' = [unswapped EXCEPT ![b] = {[log |-> log[b], exists |-> TRUE]}]
         /\ pass' = [pass EXCEPT ![b] = {}]
         /\ overwritten' = (overwritten \/ Ids(p.output) # Ids(log[b]))
-        /\ UNCHANGED <<spare, stamp, snapshot, response, roles, erasure, found, requested, erased, restored, faults>>
+        /\ UNCHANGED <<spare, stamp, snapshot, response, roles, erasure, found, requested, erased, restored, faults, remote>>
 
 Abandon(b) ==
     /\ pass' = [pass EXCEPT ![b] = {}]
-    /\ UNCHANGED <<log, unswapped, spare, stamp, snapshot, response, roles, erasure, found, history, faults>>
+    /\ UNCHANGED <<log, unswapped, spare, stamp, snapshot, response, roles, erasure, found, history, faults, remote>>
 
 (* The journal durably records the swap.  The old file, and the journal's copies, are spare from now on. *)
 Record(b) ==
     \E u \in unswapped[b] :
         /\ spare' = [spare EXCEPT ![b] = @ \union (Kept(u.log) \ Kept(log[b]))]
         /\ unswapped' = [unswapped EXCEPT ![b] = {}]
-        /\ UNCHANGED <<log, pass, stamp, snapshot, response, roles, erasure, found, history, faults>>
+        /\ UNCHANGED <<log, pass, stamp, snapshot, response, roles, erasure, found, history, faults, remote>>
 
 (* The broker removes replaced files and replaces its journal, and an operator empties its trash. *)
 Remove(b) ==
     /\ unswapped[b] = {}
     /\ spare' = [spare EXCEPT ![b] = {}]
     /\ unswapped' = [unswapped EXCEPT ![b] = {[u EXCEPT !.exists = FALSE] : u \in @}]
-    /\ UNCHANGED <<log, pass, stamp, snapshot, response, roles, erasure, found, history, faults>>
+    /\ UNCHANGED <<log, pass, stamp, snapshot, response, roles, erasure, found, history, faults, remote>>
 
 Report(b) ==
     /\ pending # {} /\ b \notin reports     \* defensive: else there is nothing to report
@@ -165,17 +183,58 @@ Report(b) ==
     /\ spare[b] = {}
     /\ b = leader \/ leader \in reports
     /\ b = leader \/ Len(log[b]) >= leaderEnd
+    /\ "tier" \in Acts => tier.thinned = <<epoch, number>>
+    /\ put[b] = {}
+    /\ Garbage = {}
     /\ stamp' = [stamp EXCEPT ![b] = <<epoch, number>>]
     /\ reports' = reports \union {b}
     /\ leaderEnd' = IF b = leader THEN Len(log[b]) ELSE leaderEnd
-    /\ UNCHANGED <<log, pass, unswapped, spare, snapshot, response, roles, number, pending, confirmed, found, history, faults>>
+    /\ UNCHANGED <<log, pass, unswapped, spare, snapshot, response, roles, number, pending, confirmed, found, history, faults, remote>>
 
 Confirm ==
     /\ pending # {}     \* defensive: else there is nothing to confirm
     /\ reports = Brokers
     /\ confirmed' = <<epoch, number>> /\ pending' = {} /\ reports' = {} /\ leaderEnd' = 0
     /\ erased' = erased \union {r \in requested : r[1] = era}
-    /\ UNCHANGED <<disks, snapshot, response, roles, number, found, requested, restored, overwritten, faults>>
+    /\ UNCHANGED <<disks, snapshot, response, roles, number, found, requested, restored, overwritten, faults, remote>>
+
+-----------------------------------------------------------------------------
+(* The bucket. *)
+
+BeginPut(newLog, thinned) ==
+    /\ "tier" \in Acts /\ put[leader] = {} /\ tier.number <= MaxNumber     \* defensive: they only bound the model
+    /\ put' = [put EXCEPT ![leader] =
+                  {[number |-> tier.number + 1, epoch |-> epoch, log |-> newLog, thinned |-> thinned]}]
+    /\ UNCHANGED <<local, tier, bucket>>
+
+Upload ==
+    /\ Ids(tier.log) \subseteq Ids(log[leader]) /\ Len(tier.log) < Len(log[leader])     \* defensive: see Tiering
+    /\ \A r \in Kept(log[leader]) : ~Pending(r)
+    /\ BeginPut(Append(tier.log, log[leader][Len(tier.log) + 1]), tier.thinned)
+
+Rewrite ==
+    /\ pending # {} /\ tier.thinned # <<epoch, number>>     \* defensive: else there is nothing to do
+    /\ BeginPut(Thinned(tier.log), <<epoch, number>>)
+
+Store(b) ==
+    /\ bucket' = bucket \union put[b] /\ put' = [put EXCEPT ![b] = {}]
+    /\ UNCHANGED <<local, tier>>
+
+Commit ==
+    \E o \in bucket :
+        /\ o.epoch = epoch /\ o.number = tier.number + 1     \* defensive: see Tiering
+        /\ tier' = o
+        /\ UNCHANGED <<local, bucket, put>>
+
+Collect ==
+    /\ bucket' = bucket \ Garbage
+    /\ UNCHANGED <<local, tier, put>>
+
+(* A reader fills the cache of a broker that has already reported.  An earlier download only precedes Remove. *)
+Download(b) ==
+    /\ b \in reports     \* defensive: it only bounds the model
+    /\ spare' = [spare EXCEPT ![b] = @ \union Kept(tier.log)]
+    /\ UNCHANGED <<log, pass, unswapped, stamp, snapshot, response, roles, erasure, found, history, faults, remote>>
 
 -----------------------------------------------------------------------------
 (* Faults. *)
@@ -184,7 +243,7 @@ Elect(b) ==
     /\ Fault("elect") /\ b # leader     \* defensive: they only bound the model
     /\ ~Outdated(b)
     /\ leader' = b /\ epoch' = epoch + 1 /\ reports' = {} /\ leaderEnd' = 0 /\ response' = All({})
-    /\ UNCHANGED <<disks, snapshot, era, number, pending, confirmed, found, history>>
+    /\ UNCHANGED <<disks, snapshot, era, number, pending, confirmed, found, history, remote>>
 
 (* The process of b ends, and the next one finds this log and this stamp. *)
 Restart(b, newLog, newStamp) ==
@@ -193,7 +252,7 @@ Restart(b, newLog, newStamp) ==
     /\ epoch' = IF b = leader THEN epoch + 1 ELSE epoch
     /\ reports' = IF b = leader THEN {} ELSE reports \ {b}
     /\ response' = IF b = leader THEN All({}) ELSE [response EXCEPT ![b] = {}]
-    /\ UNCHANGED <<snapshot, era, leader, number, pending, leaderEnd, confirmed, found, requested, erased>>
+    /\ UNCHANGED <<snapshot, era, leader, number, pending, leaderEnd, confirmed, found, requested, erased, remote>>
 
 Crash(b) ==
     /\ Fault("crash")     \* defensive: it only bounds the model
@@ -212,7 +271,7 @@ Wipe(b) ==
 TakeSnapshot(b) ==
     /\ "restore" \in Acts /\ snapshot = {} /\ Kept(log[b]) # {}     \* defensive: they only bound the model
     /\ snapshot' = {[broker |-> b, log |-> log[b], stamp |-> stamp[b]]}
-    /\ UNCHANGED <<disks, response, roles, erasure, found, history, faults>>
+    /\ UNCHANGED <<disks, response, roles, erasure, found, history, faults, remote>>
 
 Restore ==
     \E s \in snapshot :
@@ -228,13 +287,16 @@ OtherEra ==
     /\ log' = All(<<>>) /\ pass' = All({}) /\ unswapped' = All({}) /\ spare' = All({}) /\ stamp' = All(<<0, 0>>)
     /\ snapshot' = {} /\ response' = All({}) /\ era' = era + 1 /\ epoch' = 1
     /\ number' = 0 /\ pending' = {} /\ reports' = {} /\ leaderEnd' = 0 /\ confirmed' = <<0, 0>>
+    /\ tier' = NoTier /\ bucket' = {} /\ put' = All({})
     /\ UNCHANGED <<leader, found, history>>
 
 Next ==
     \/ Produce \/ Search \/ Request \/ Confirm \/ Restore \/ OtherEra
+    \/ Upload \/ Rewrite \/ Commit \/ Collect
     \/ \E b \in Brokers :
            \/ Fetch(b) \/ Receive(b) \/ Truncate(b) \/ CopyAgain(b)
            \/ Thin(b) \/ Swap(b) \/ Abandon(b) \/ Record(b) \/ Remove(b) \/ Report(b)
+           \/ Store(b) \/ Download(b)
            \/ Elect(b) \/ Crash(b) \/ Wipe(b) \/ TakeSnapshot(b)
 
 Spec == Init /\ [][Next]_vars
@@ -242,14 +304,18 @@ Spec == Init /\ [][Next]_vars
 -----------------------------------------------------------------------------
 (* A confirmed erasure leaves no copy.  What a snapshot brings back later is in a log that knows it, or in the trash. *)
 NoCopyIsLeft ==
-    \A b \in Brokers : \A r \in Files(b) \intersect erased :
-        <<b, r>> \in restored /\ (r \in Kept(log[b]) => Outdated(b) /\ b # leader)
+    /\ \A b \in Brokers : \A r \in Files(b) \intersect erased :
+           <<b, r>> \in restored /\ (r \in Kept(log[b]) => Outdated(b) /\ b # leader)
+    /\ \A o \in bucket : Kept(o.log) \intersect erased = {}
 
 (* No other record is ever lost. *)
-OthersAreKept == ~overwritten /\ \A b \in Brokers : Ids(log[b]) \ Kept(log[b]) \subseteq requested
+OthersAreKept ==
+    /\ ~overwritten /\ tier \in bucket \union {NoTier}
+    /\ \A l \in {log[b] : b \in Brokers} \union {tier.log} : Ids(l) \ Kept(l) \subseteq requested
 
 (* Witnesses. *)
 ErasedEverywhere == erased # {} /\ \A b \in Brokers : erased \subseteq Ids(log[b])
 OffsetReused     == erased # {} /\ \E r \in erased : \E s \in Kept(log[leader]) : s[2] = r[2]
+ErasedInTier     == erased # {} /\ erased \subseteq Ids(tier.log)
 CopiedAgain      == \E b \in Brokers : spare[b] \intersect erased # {} /\ erased \subseteq Ids(log[b])
 =============================================================================

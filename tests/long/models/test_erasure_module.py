@@ -18,10 +18,13 @@ def test_a_configuration_holds(config):
 
 
 def test_a_guard_is_needed_unless_it_is_marked_as_defensive():
-    module, config = parse_file(HOME / "Erasure.tla"), read_config(HOME / "Erasure.cfg")
-    needed = [guard for guard in mutate.guards(Spec(module, (HOME,), config)) if not guard.defensive]
+    module = parse_file(HOME / "Erasure.tla")
+    names = ("Erasure/tiered_without_faults", "Erasure", "Erasure/tiered")
+    configs = [read_config(HOME / f"{name}.cfg") for name in names]
+    needed = [guard for guard in mutate.guards(Spec(module, (HOME,), configs[0])) if not guard.defensive]
 
-    found = [bfs.check(Spec(mutate.deleted(module, guard), (HOME,), config), 30_000).found for guard in needed]
+    def is_missed(guard):
+        return any(bfs.check(Spec(mutate.deleted(module, guard), (HOME,), config), 100_000).found for config in configs)
 
-    assert len(needed) >= 10
-    assert [guard.text for guard, violation in zip(needed, found, strict=True) if violation is None] == []
+    assert len(needed) >= 14
+    assert [guard.text for guard in needed if not is_missed(guard)] == []
