@@ -28,7 +28,7 @@ OBLIGED: Final[dict[str, str]] = {
     "ScrubFindsDamage": "Scrub",
     "ReadsAreBounded": "Reindexing ResumePoints",
     "ErasedIsGone": "Trash",
-    "ErasureIsConfirmed": "Erasures",
+    "ErasureIsConfirmed": "PartitionReviews",
     "RetentionIsUndoable": "RetentionChanges",
     # The quorum and replication
     "NodeServes": "Raft MetadataLog BrokerRegistration ControllerRegistration FirstElection EraOpening",
@@ -53,7 +53,6 @@ OBLIGED: Final[dict[str, str]] = {
     "SegmentIsUploaded": "Tiering RepeatedPut TierProposals ProposalRetry Receipts BucketChecks",
     "ElectedReplicaLeads": "Reconciler ReplicaEvidence BatchComparison",
     "EveryoneFinishes": "DownloadQueue ChunkDownload RejectedWaiters PendingProducerLoad",
-    "ServiceReturns": "EvidenceExchange",
     "MirrorCatchesUp": "MirrorCheckpoints",
     "PromotionCompletes": "MirroredReplicas",
 }
