@@ -8,6 +8,7 @@ from functools import lru_cache
 from typing import Any, Final, NamedTuple
 
 from odradek.core.errors import Refused
+from odradek.core.log.partition.compacted_read import UNKNOWN_CONTROL_KEY
 from odradek.core.records.batch import Header, parse, scan
 from odradek.core.records.build import Record, build
 from odradek.core.types import Buffer, made
@@ -219,7 +220,8 @@ def _held(whole: bytes, header: Header, read: Callable[[bytes], tuple[Record, ..
         raise CorruptBatch(f"batch at offset {header.base_offset}: {refused}") from None
     if held is None:
         raise CorruptBatch(f"CRC of the batch at offset {header.base_offset}")
-    return held
+    # Such a control record only takes the place of an empty batch.
+    return () if header.is_control and held and held[0].key == UNKNOWN_CONTROL_KEY else held
 
 
 def list_offsets(partitions: Iterable[NamedPartition], timestamp: int) -> ListOffsetsRequest:

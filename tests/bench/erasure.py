@@ -1,7 +1,8 @@
 """How long `odradek erase` searches and erases: `python -m tests.bench.erasure [--mb 1000 10000] [--nodes 3]`.
 
 One topic of three partitions gets JSON records of 1 kB. The erased key is in every 10,000th record, so each replica
-rewrites all its segments. A command is timed as a whole process. Each node needs twice the size in `TMPDIR`.
+rewrites all its segments. A command is timed as a whole process, and a node with its worker.
+Each node needs twice the size in `TMPDIR`.
 """
 
 import argparse
@@ -16,6 +17,7 @@ from collections.abc import Iterator
 from odradek.io.client import Client
 from odradek.io.client.producer import Producer
 from odradek.io.testing import Cluster
+from tests.bench.gauge import cpu_s, ended_children_s, family
 
 RECORD_BYTES = 1000
 CUSTOMERS = 10_000
@@ -45,12 +47,18 @@ def measure(size: int, nodes: int) -> Iterator[str]:
             ("search, erase and confirm", ["--key", "c7", "--execute"], "Confirmed"),
         ):
             words = ["erase", "orders", *options, "-b", cluster.bootstrap_servers, "--timeout", str(TIMEOUT_S)]
-            began_at, began_cpu_s = time.monotonic(), _cpu_of_children_s()
+            began_at, began_cpu_s, began_nodes_s = time.monotonic(), _cpu_of_children_s(), _cpu_of_nodes_s(cluster)
             command = [sys.executable, "-m", "odradek.io.main", *words]
             done = subprocess.run(command, check=False, capture_output=True, text=True, timeout=2 * TIMEOUT_S)
             assert done.returncode == 0 and expected in done.stdout and "orders" in done.stdout, done
-            seconds, cpu_s = time.monotonic() - began_at, _cpu_of_children_s() - began_cpu_s
-            yield f"{size / 1e6:,.0f} MB, {name}: {seconds:.1f} s, and {cpu_s:.1f} CPU s of the command"
+            seconds, command_s = time.monotonic() - began_at, _cpu_of_children_s() - began_cpu_s
+            cpu = f"{command_s:.1f} of the command, {_cpu_of_nodes_s(cluster) - began_nodes_s:.1f} of the nodes"
+            yield f"{size / 1e6:,.0f} MB, {name}: {seconds:.1f} s; CPU s: {cpu}"
+
+
+def _cpu_of_nodes_s(cluster: Cluster) -> float:
+    """A worker ends soon after its last job, and then counts among the ended children of its node."""
+    return sum(cpu_s(pid) + ended_children_s(pid) for node in cluster.nodes for pid in family(node.pid))
 
 
 def _cpu_of_children_s() -> float:

@@ -20,9 +20,8 @@ BATCHES = {0: [["bob", "alice", "bob"], ["alice"]], 1: [["bob"], ["bob", "alice"
 left."""
 ENDS = {TopicPartition("t", number): sum(map(len, batches)) for number, batches in BATCHES.items()}
 KEPT = [[0, 0], [0, 2], [1, 0], [1, 1]]
-STAY_BEFORE_EMPTY_BATCHES = ("kafkajs", "kafka-go")
-"""These clients move their position only for a batch that has records, so they wait before the erased ones."""
 AFTER_LAST_BATCHES = dict(zip(ENDS, (3, 3, 0), strict=True))
+"""Where kafka-go waits. It moves only past a batch from which it has delivered a record, even a control record."""
 
 
 @pytest.fixture
@@ -63,7 +62,7 @@ def test_a_member_fetches_up_to_the_end_and_the_lag_monitor_agrees(client, worke
         fetches = sorted(fetches_at(admin.any(), ["t"], ["g"]).listed, key=lambda fetch: fetch.offset)
         return {fetch.partition: fetch.offset for fetch in fetches}, sorted(seen)
 
-    ends = AFTER_LAST_BATCHES if client.name in STAY_BEFORE_EMPTY_BATCHES else ENDS
+    ends = AFTER_LAST_BATCHES if client.name == "kafka-go" else ENDS
     member.join(group="g", topic="t", session_ms=6000)
     wait_until(positions, "fetches at the ends", accept=lambda found: found == (ends, KEPT))
     member.commit()

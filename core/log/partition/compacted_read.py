@@ -1,7 +1,8 @@
 """This module reads the compacted part of a log for a consumer, and leaves out the batches that have no record for it.
 
 Clients differ in what they do with a batch without records: some fetch the same offset for ever, some grow their
-buffers, and some fail. All of them accept offsets that are simply missing.
+buffers, and some fail. All of them accept offsets that are simply missing. If no record follows, the consumer gets one
+batch that only moves its position: the last one that was searched, or a control batch in its place.
 
 Invariant: no record at or after the consumer's offset is left out, and every byte that is returned was checked.
 """
@@ -17,7 +18,8 @@ from odradek.core.log.partition import checked, reader
 from odradek.core.log.partition.checked import Unchecked
 from odradek.core.log.partition.reader import Probe
 from odradek.core.records import thin
-from odradek.core.records.batch import HEADER_BYTES, parse, scan
+from odradek.core.records.batch import HEADER_BYTES, Header, parse, scan
+from odradek.core.records.build import Record, build
 from odradek.core.records.read import searching
 from odradek.core.types import Instant, Offset
 
@@ -29,6 +31,9 @@ SEARCHED_RECORDS_MAX: Final = 1_000_000
 SLICE_BYTES_MIN: Final = 8192
 """If the file ranges to send average fewer bytes than this, they are copied into one buffer, which is cheaper than a
 system call for each."""
+
+UNKNOWN_CONTROL_KEY: Final = bytes((0, 0, 0xFF, 0xFF))
+"""The key of a control record of version 0 and the type -1, UNKNOWN, which Kafka's clients must ignore."""
 
 
 class SelectedBatches(NamedTuple):
@@ -46,14 +51,15 @@ class CompactedRead:
     """This class tracks how far one fetch has searched one compacted log.
 
     Call `read`. If it returns `Unchecked`, read those bytes, pass them to `Log.learn` and then to `learn`, and call
-    `read` again.
+    `read` again. `needs_control_batch` is for a consumer that does not move past a batch without records.
     """
 
-    __slots__ = ("_budget", "_found", "_pending_read", "_source", "log", "offset")
+    __slots__ = ("_budget", "_found", "_needs_control_batch", "_pending_read", "_source", "log", "offset")
 
-    def __init__(self, log: Log, offset: Offset) -> None:
+    def __init__(self, log: Log, offset: Offset, *, needs_control_batch: bool = False) -> None:
         self.log = log
         self.offset = offset
+        self._needs_control_batch = needs_control_batch
         self._budget = 0
         self._pending_read: Unchecked | None = None
         self._found: SelectedBatches | None = None
@@ -117,7 +123,8 @@ class CompactedRead:
                 ranges.append([at, at + header.size])
         self._source = pending
         if not ranges:
-            self._found = SelectedBatches((data[at:],), len(data) - at, self.offset, after, without_records=True)
+            last = _control_batch(parse(data[at:])) if self._needs_control_batch else data[at:]
+            self._found = SelectedBatches((last,), len(last), self.offset, after, without_records=True)
         elif len(ranges) > 1 and size < SLICE_BYTES_MIN * len(ranges):
             self._found = SelectedBatches(
                 (b"".join([view[start:stop] for start, stop in ranges]),), size, self.offset, after
@@ -125,6 +132,12 @@ class CompactedRead:
         else:
             slices = tuple([FileSlice(pending.file, pending.at + start, stop - start) for start, stop in ranges])
             self._found = SelectedBatches(slices, size, self.offset, after)
+
+
+def _control_batch(header: Header) -> bytes:
+    """Return a control batch at the last offset of this batch. It has no producer, so it ends no transaction."""
+    record = Record(header.last_offset, header.max_timestamp, UNKNOWN_CONTROL_KEY, b"", ())
+    return bytes(build([record], base_offset=record.offset, leader_epoch=header.leader_epoch, control=True))
 
 
 def reaching(batch: bytes, offset: Offset) -> Sliced[bool]:

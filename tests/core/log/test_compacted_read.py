@@ -3,7 +3,7 @@
 from odradek.core.base.machine import Out
 from odradek.core.log.partition.compacted_read import CompactedRead, SelectedBatches
 from odradek.core.records.batch import scan
-from odradek.core.requests.fetch.general import KAFKA_GO_VERSION_MAX
+from odradek.core.requests.fetch.general import KAFKA_GO_VERSION_MAX, KAFKAJS_VERSION
 from tests.core.log.log_world import World, batch, filled
 from tests.support.compacting import LARGE, Compacted
 from tests.support.exchanges import MAX_TIMESTAMP, TS, fetched, fetching, listed
@@ -25,6 +25,15 @@ def test_kafka_go_gets_no_empty_batch_at_the_end_but_the_records_that_follow_it(
     topic.lab.checks.lower_high_watermark(topic.lab.node.broker.leader_of("t", 0), 2)
     topic.client.send(fetching("t", (0, 0), wait_ms=500), KAFKA_GO_VERSION_MAX)
     assert not fetched(topic.wait(500).client.take()).records
+
+
+def test_kafkajs_gets_a_control_batch_without_a_producer_in_place_of_an_empty_one() -> None:
+    topic = Compacted().write("a=1", "a=2", "a=3", LARGE).wait()
+    topic.lab.checks.lower_high_watermark(topic.lab.node.broker.leader_of("t", 0), 2)
+    topic.client.send(fetching("t", (0, 0), wait_ms=0), KAFKAJS_VERSION)
+    [(_, header)] = scan(bytes(fetched(topic.wait(1).client.take()).records))
+    assert (header.is_control, header.is_transactional, header.producer_id) == (True, False, -1)
+    assert (header.count, header.base_offset, header.next_offset) == (1, 1, 2)
 
 
 def test_a_lookup_by_time_finds_records_that_are_left() -> None:
