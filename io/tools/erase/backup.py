@@ -7,14 +7,16 @@ Invariant: the backup is complete at every moment, and no file is changed in pla
 Whatever an interrupted erasure has left is in a spare folder, which the next one removes.
 """
 
+import os
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from shutil import rmtree
 
 from odradek.io.base.errors import Failed
-from odradek.io.base.file_calls import lock
+from odradek.io.base.file_calls import file_calls, lock
 from odradek.io.base.paths import exists
+from odradek.io.base.private_files import FILE_MODE
 from odradek.io.base.reporting import Tally
 from odradek.io.base.syncing import sync_folders
 from odradek.io.client import TopicPartition
@@ -43,12 +45,20 @@ RUN_BYTES = 8 << 20
 @contextmanager
 def exclusive(home: Path) -> Iterator[None]:
     """Keep other erasures out of a backup. Read its manifest inside the block. Raises `Failed` and OSError."""
-    with (home / LOCK).open("ab") as file:
+    path = home / LOCK
+    busy = Failed(f"another erasure is changing {home}: wait until it has ended")
+    with open(file_calls.open(str(path), os.O_RDWR | os.O_CREAT, FILE_MODE), "rb") as file:
         try:
             lock(file.fileno())
         except BlockingIOError:
-            raise Failed(f"another erasure is changing {home}: wait until it has ended") from None
-        yield
+            raise busy from None
+        # The last holder may have removed this file after it was opened here, and then its lock keeps nobody out.
+        if not exists(path) or not os.path.samestat(os.fstat(file.fileno()), path.stat()):
+            raise busy
+        try:
+            yield
+        finally:
+            file_calls.unlink(str(path))
 
 
 class BackupErasure:

@@ -333,6 +333,18 @@ def test_a_backup_is_whole_after_an_interruption_and_a_second_run_cleans_it(lab,
     lab.ok(f"restore {tmp_path} --verify")
 
 
+def test_one_erasure_at_a_time_changes_a_backup_and_leaves_no_lock_behind(lab, tmp_path):
+    write_three(lab)
+    lab.ok(f"backup {tmp_path}")
+    with backup.exclusive(tmp_path):
+        for _ in range(2):  # A refused run must not remove the lock.
+            assert "another erasure" in lab.run(f"{ALICE} --backup {tmp_path} --execute").err
+
+    lab.ok(f"{ALICE} --backup {tmp_path} --execute")
+
+    assert not list(tmp_path.glob("*.lock"))
+
+
 def test_a_damaged_file_of_a_backup_is_reported_and_kept(lab, tmp_path):
     write_three(lab)
     lab.ok(f"backup {tmp_path}")
