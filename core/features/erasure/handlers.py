@@ -63,12 +63,19 @@ def _checked(broker: Broker, request: EraseRecordsRequest) -> AddedErasure:
     if is_unreachable(leader.log, image.erasures.get(partition, NO_ERASURES).pending):
         # Otherwise the new tombstone would replace the lost one, whose erasure would then be confirmed.
         raise Refused(ErrorCode.LEADER_NOT_AVAILABLE, "The leader must first give up an earlier erasure.")
+    goal = checked_goal(leader, request)
+    if not broker.compaction_enabled:  # The erasure would stay pending, and hold up all later ones.
+        raise Refused(
+            ErrorCode.POLICY_VIOLATION,
+            f"Broker {broker.config.node_id} runs no log cleaner, so it cannot rewrite segments. That needs "
+            "log.cleaner.enable=true, and a broker that is not on simulated time.",
+        )
     return AddedErasure(
         topic_id=partition.topic_id,
         partition_index=partition.partition,
         leader_epoch=leader.epoch,
         era=bytes(request.era),
-        goal=checked_goal(leader, request),
+        goal=goal,
     )
 
 

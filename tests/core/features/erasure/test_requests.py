@@ -47,6 +47,15 @@ def test_only_the_leader_takes_a_request(unchanged):
     assert unchanged.request(2, unchanged.erasure(1)).error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
 
 
+def test_a_leader_without_a_log_cleaner_refuses(unchanged, monkeypatch):
+    monkeypatch.setattr(unchanged.labs[1].node.broker, "compaction_enabled", False)
+
+    response = unchanged.request(1, unchanged.erasure(1))
+
+    assert (response.error_code, unchanged.image.erasures) == (ErrorCode.POLICY_VIOLATION, {})
+    assert "log.cleaner.enable" in response.error_message
+
+
 def test_a_purge_of_a_log_that_has_deleted_nothing_is_no_erasure(unchanged):
     assert (unchanged.erase(purges=True), unchanged.image.erasures) == (0, {})
 
