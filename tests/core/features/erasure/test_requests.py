@@ -85,6 +85,7 @@ def erase_first(client, topic):
 
 def test_a_record_of_an_open_transaction_is_refused_until_its_end():
     lab, producer = with_producer()
+    lab.node.broker.compaction_enabled = True
     producer.write(b"value")
     assert erase_first(lab.connect(), "t").error_code == ErrorCode.OFFSET_NOT_AVAILABLE
 
@@ -95,7 +96,7 @@ def test_a_record_of_an_open_transaction_is_refused_until_its_end():
 
 
 def test_an_internal_topic_is_refused():
-    client = Lab(config={"offsets.topic.num.partitions": "1"}).boot().connect()
+    client = Lab(config={"offsets.topic.num.partitions": "1"}).boot(cleans=True).connect()
     x.create(client, "t")
     x.find(client, "g")
     assert x.commit(client, "g", "t", 0) == 0
