@@ -123,9 +123,8 @@ def _test_system(system: System, invocation: _Invocation) -> int:
         invocation = invocation._replace(pinned=["--override", f"{EMULATE_KAFKA.name}={str(setup.emulates()).lower()}"])
     setup = setup._replace(runs_commands_of_user=True, real_s_per_fault=REAL_S_PER_FAULT)
     setup = setup._replace(private_files=not options.shared_files)
-    if setup.kinds and set(setup.kinds) <= set(OF_DATABASES) and not test.has_servers:
-        needs = "needs --postgres, --redis or --store"
-        print(f"warning: no fault will strike: --faults {options.faults} {needs}", file=sys.stderr)
+    if kinds and set(kinds) <= set(OF_DATABASES) and not (test.has_servers or aimed_kinds):
+        raise ValueError(f"no fault would strike: --faults {options.faults} needs --postgres, --redis or --store")
     minutes = options.minutes
     if options.seed:
         minutes = None

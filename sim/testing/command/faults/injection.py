@@ -65,12 +65,19 @@ class Injector:
         second = fault._replace(trigger=path.moment)
         if fault.kind in ENDINGS:
             first = len(self._events)
-            self._after_cause = lambda: self._pacer.arm_until_further_notice(second)
+
+            def arm() -> None:
+                nonlocal first
+                first = len(self._events)  # The cause may be an ending too, and must not count as this one.
+                self._pacer.arm_until_further_notice(second)
+
+            self._after_cause = arm
             await self.inject(path.cause, share)
             await catch_up()  # The service may reach the error path only now, as after a restart.
             self._after_cause = None
-            has_struck = await self._pacer.disarm()
-            return (await self._wait_for_restarts(second, first))._replace(has_struck=has_struck)
+            was_triggered = await self._pacer.disarm()
+            # A trigger alone ends nothing if the process is stopping already, or has exited meanwhile.
+            return Strike((await self._wait_for_restarts(second, first)).has_struck and was_triggered)
         call_fault = CallFault(second, path.site, self._run)
         self._after_cause = lambda: self._call_faults.append(call_fault)
         await self.inject(path.cause, share)

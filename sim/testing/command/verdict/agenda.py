@@ -24,11 +24,22 @@ class Agenda(NamedTuple):
     """The name of each cell. Those of the error paths are added when all others have been tried."""
     tried: frozenset[int] = frozenset()
     """The cells that need no further run."""
+    struck: frozenset[int] = frozenset()
+    """The cells whose fault was seen to strike, in a run that has passed."""
+    named: frozenset[int] = frozenset()
+    """The cells that `--aim` or `--seed` has chosen. A pass needs each of them to strike."""
+    needs_fault: bool = False
+    """Whether a pass needs at least one fault that has struck, whether aimed or random."""
     of_other_shards: Sequence[str] = ()
     is_complete: bool = True
     """Whether all runs that a pass needs have ended. Further random seeds may follow."""
 
     @property
     def untried(self) -> dict[int, str]:
-        """The planned cells that are still open. A run that `--seed` has chosen may miss some, and is complete."""
-        return {} if self.is_complete else {seed: name for seed, name in self.planned.items() if seed not in self.tried}
+        """The planned cells that still need a run."""
+        return {seed: name for seed, name in self.planned.items() if seed not in self.tried}
+
+    @property
+    def missed(self) -> dict[int, str]:
+        """The planned cells whose moment has not come, even in a run of their own."""
+        return {seed: name for seed, name in self.planned.items() if seed in self.tried and seed not in self.struck}

@@ -9,6 +9,7 @@ from odradek.sim.testing.command.verdict.agenda import Agenda
 from odradek.sim.testing.command.verdict.coverage import Coverage, counted, labelled_line
 from odradek.sim.testing.command.verdict.junit import Case
 from odradek.sim.testing.command.verdict.outcome_table import OutcomeTable, changes_without_faults
+from odradek.sim.testing.command.verdict.survival import MISSED, NOT_TRIED
 from odradek.sim.testing.judging.judge import Judge
 from odradek.sim.testing.judging.model import Difference, Kind, Role, Target
 from odradek.sim.testing.observing.observed import DUPLICATE, GROUP_PROMISES, WRONG_ORDER, WRONG_STATE
@@ -18,8 +19,8 @@ from odradek.sim.testing.scenarios.runs import Run
 
 FAILED: Final = 2
 NO_VERDICT: Final = 3
-"""The exit code after a problem of the set-up, if the outputs of the service could not be checked, and if the budget
-has not sufficed."""
+"""The exit code after a problem of the set-up, if the outputs of the service could not be checked, if the faults have
+not struck, and if the budget has not sufficed."""
 READS_OUTSIDE: Final = "the service reads something outside of the simulation, such as a file of an earlier run"
 ONLY_READS: Final = "loss and duplicates, since the service only reads: no record, row or call was seen"
 FLAW_LABELS: Final = {WRONG_ORDER: "wrong order", WRONG_STATE: "race"}
@@ -38,7 +39,7 @@ def verdict_of(findings: Findings, cases: list[Case]) -> tuple[int, str]:
     faults = sum(passed.result.faults for passed in runs)
     lines = _target_lines(coverage, runs)
     left_out = _left_out(coverage.agenda, cases)
-    if headline := _why_unfinished(findings, coverage.agenda):
+    if headline := _why_unfinished(findings, coverage.agenda, faults):
         so_far = [*lines, *OutcomeTable(findings).lines(), *coverage.survival] if runs else []
         cases.append(Case("verdict", result="error", text="\n".join([headline, *so_far, *left_out])))
         return NO_VERDICT, cases[-1].text
@@ -60,19 +61,28 @@ def verdict_of(findings: Findings, cases: list[Case]) -> tuple[int, str]:
     return 0, "\n".join([f"{seeds} seeds passed, with {faults} faults: {promises}", *lines, *left_out])
 
 
-def _why_unfinished(findings: Findings, agenda: Agenda) -> str:
-    """Return the headline for a campaign that was ended before it could pass; empty for any other."""
+def _why_unfinished(findings: Findings, agenda: Agenda, faults: int) -> str:
+    """Return the headline for a campaign that was ended before it could pass, or whose faults have not struck; empty
+    for any other. `faults` is the number of those that have."""
     if findings.suspicion:
         return f"There is no verdict, since this failure was still being checked:\n{findings.suspicion}"
     if agenda.untried:
         return f"There is no verdict: {len(agenda.untried)} of {len(agenda.planned)} aimed faults were not tried."
-    return "" if agenda.is_complete else "There is no verdict: not all runs have ended."
+    if not agenda.is_complete:
+        return "There is no verdict: not all runs have ended."
+    if missed := [name for seed, name in agenda.missed.items() if seed in agenda.named]:
+        return f"There is no verdict: {missed[0]!r} has not struck. Leave out --aim and --seed to try all faults."
+    if agenda.needs_fault and not faults:
+        return "There is no verdict: no fault has struck. Give other --faults, or more --seeds."
+    return ""
 
 
 def _left_out(agenda: Agenda, cases: list[Case]) -> list[str]:
-    """Return the lines about the aimed faults that the campaign has not tried, and add those to `cases`."""
-    cases += [Case(name, result="skipped", text="not tried") for name in agenda.untried.values()]
-    lines = [labelled_line("not tried", name) for name in agenda.untried.values()]
+    """Return the lines about the aimed faults that were missed or not tried, and add those to `cases`."""
+    lines = []
+    for label, cells in ((MISSED, agenda.missed), (NOT_TRIED, agenda.untried)):
+        cases += [Case(name, result="skipped", text=label) for name in cells.values()]
+        lines += [labelled_line(label, name) for name in cells.values()]
     if agenda.shard.total > 1:
         text = f"{agenda.shard.number}/{agenda.shard.total} has {counted(len(agenda.planned), 'aimed fault')}"
         text += f", and leaves {len(agenda.of_other_shards)} to the other shards"
