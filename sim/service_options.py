@@ -9,6 +9,8 @@ from typing import Final
 
 SERVICE: Final = "the service"
 INPUT: Final = "its input"
+TABLE: Final = "the table "
+"""The beginning of the name by which a verdict knows a table."""
 MINUTES_MAX: Final = 1440
 RETRIES_MAX: Final = 5
 """With more attempts of 30 s each, a client that waits would look like a stalled service."""
@@ -32,6 +34,13 @@ def add_service_options(command: argparse.ArgumentParser) -> None:
     _add_surroundings(command.add_argument_group("what it connects to"))
     _add_verdict(command.add_argument_group("the verdict"))
     _add_runs(command.add_argument_group("the runs"))
+
+
+def table(text: str) -> str:
+    """Parse the value of `--table`. It shares a list with the topics too, none of which has a blank in its name."""
+    if not all(text.split(".")):
+        raise argparse.ArgumentTypeError(f"{text!r} is no name of a table")
+    return TABLE + text.removeprefix("public.")  # PostgreSQL leaves out its default schema.
 
 
 def count(text: str) -> int:
@@ -83,12 +92,12 @@ def _add_input(group: argparse._ArgumentGroup) -> None:
     _repeated(group, "--topic", "TOPIC", "a topic that the service reads")
     about = "+ send the samples to this URL of the service, as HTTP requests"
     add("--post", dest="topic", type=Url, action="append", metavar="URL", help=about)
+    about = "+ insert the samples as rows into this table of PostgreSQL or MySQL, such as an outbox that it relays"
+    add("--table", dest="topic", type=table, action="append", metavar="TABLE", help=about)
     add("--method", default="POST", choices=("POST", "PUT", "PATCH", "DELETE"), help="the method of --post (POST)")
     about = "how often a client repeats a request that got no response, with the same idempotency key (0)"
     add("--retries", type=retries, default=0, metavar="N", help=about)
-    about = (
-        "samples for each --topic and --post, as lines or a JSON array; {n}, {uuid} and {time} differ in each record"
-    )
+    about = "samples for each --topic, --post and --table, as lines or a JSON array; {n}, {uuid} and {time} vary"
     _repeated(group, "--records", "FILE", about)
     add("--count", type=count, metavar="N", help="records for each topic (each sample once; with {n}, 60 and 200)")
     add(

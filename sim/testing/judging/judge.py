@@ -47,7 +47,7 @@ from odradek.sim.testing.judging.races import derived_fields
 from odradek.sim.testing.judging.summaries import Summary
 from odradek.sim.testing.judging.usual import Usual
 from odradek.sim.testing.judging.values import Values
-from odradek.sim.testing.observing.observed import DUPLICATE, LOSS, NEW_OUTCOME, WRONG_ORDER, WRONG_STATE
+from odradek.sim.testing.observing.observed import DUPLICATE, LOSS, NEW_OUTCOME, WRONG_ORDER, WRONG_STATE, noun_of
 
 OTHER_NUMBERS: Final = "other numbers of the "
 """The beginning of the outcome of a run in which too many inputs get what timing decides, such as a seat."""
@@ -307,7 +307,7 @@ class Judge:
         if difference.input is None:
             return difference.text
         subject = self.usual.inputs[difference.input]
-        return f"the {'request' if subject.url else 'record'} {subject.text} {difference.text}"
+        return f"the {noun_of(subject.topic)} {subject.text} {difference.text}"
 
     # Deciding what fails ---------------------------------------------------------------------------------------------
 

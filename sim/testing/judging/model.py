@@ -7,7 +7,7 @@ from typing import Any, Final, NamedTuple
 from odradek.sim.testing.judging.fields import Fields, name_of
 from odradek.sim.testing.observing.following import Location
 from odradek.sim.testing.observing.observed import Clients, Event
-from odradek.sim.testing.stores.description import StoreDescription
+from odradek.sim.testing.stores.description import StoreDescription, StoreUrl
 
 SETUP: Final = "set-up"
 """The rule of a run that failed because the service cannot work as it was set up."""
@@ -82,11 +82,12 @@ class Response(NamedTuple):
 
 
 class Input(NamedTuple):
-    """An input is one record that the test writes for the services, or one *journey*: the HTTP requests that one client
-    sends to them in a row. A journey has the route, the URL, the body and the headers of its `main_step`."""
+    """An input is one record or row that the test writes for the services, or one *journey*: the HTTP requests that one
+    client sends to them in a row. A journey has the route, the URL, the body and the headers of its `main_step`."""
 
     topic: str
-    """The topic of a record. For a request it is the route, such as `POST orders:8080/orders`."""
+    """The topic of a record. For a request it is the route, such as `POST orders:8080/orders`, and for a row a name
+    such as `the table outbox`."""
     partition: int
     """Requests with the same number here are sent one after the other, like the records of a partition."""
     number: int
@@ -147,6 +148,14 @@ class Topic(NamedTuple):
 
     partitions: int
     config: dict[str, str]
+
+
+class InputTable(NamedTuple):
+    """This is a table into which the test inserts inputs."""
+
+    url: StoreUrl
+    name: str
+    """Its name in SQL, without quotes. It may begin with a schema."""
 
 
 class Role(Enum):
@@ -369,6 +378,8 @@ class ServiceTest(NamedTuple):
     before: dict[str, list[Step]] = {}  # noqa: RUF012 - it is never changed
     """The steps that run once before the inputs, by the route of the journeys that get their cookies and values. Those
     for all journeys come first, under the empty route."""
+    tables: dict[str, InputTable] = {}  # noqa: RUF012 - it is never changed
+    """The tables of `--table`, by the `Input.topic` of their rows."""
     mail_servers: Sequence[str] = ()
     """The `host:port` of each stand-in for SMTP."""
     implicit_tls: Sequence[str] = ()

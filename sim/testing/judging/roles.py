@@ -12,6 +12,7 @@ from typing import Final
 
 from odradek.sim.testing.judging.fields import Fields, name_of
 from odradek.sim.testing.judging.model import Assignment, Input, Observation, Role, Target
+from odradek.sim.testing.observing.observed import is_table
 
 STREAMS_TOPICS: Final = (
     "-repartition",
@@ -60,6 +61,7 @@ class Roles:
         self._named = named
         self._input_values = {_value_of(record.fields) for record in inputs}
         self._inherited = {name_of(path) for record in inputs for path in record.fields}
+        self._input_tables = {record.topic for record in inputs if is_table(record.topic)}
         self._exact_names = {target.name for target in plain.effects}
         self.assignments = {target: self._assign(target, plain) for target in plain.effects}
         """The role of each target that is written without faults."""
@@ -100,6 +102,8 @@ class Roles:
         if names := [name for name in self._named if self._selects(name, target)]:
             most_specific = max(names, key=lambda name: ("*" not in name, len(name)))
             return Assignment(self._named[most_specific], NAMED)
+        if any(matches(table, target.name) for table in self._input_tables):
+            return Assignment(Role.BOOKKEEPING, "since its rows are the input")
         is_topic = " " not in target.name
         is_read_again = target in observation.queues  # Only its name can make unfinished work a dead letter.
         if is_topic and (target.name.endswith(STREAMS_TOPICS) or target.name.startswith(QUIX_TOPICS)):

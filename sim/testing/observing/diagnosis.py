@@ -141,6 +141,9 @@ class Diagnosis:
             text = f"It was delivered again: {life} {reason}. {IDEMPOTENT}"
             return finding._replace(possibility=text, evidence=evidence)
         finding = Finding(kind, record, target, f"lacks an effect in {target} that it has without faults")
+        if observed.is_table(record.topic):
+            cause, evidence = self._why_not_relayed(record, record.actions.get(target, []))
+            return finding._replace(cause=cause, evidence=evidence)
         for delivery in reversed(deliveries):
             if (commit := self._history.commit_past(record, delivery, (COMMIT_SENT, COMMIT))) is not None:
                 return self._with_commit(finding, delivery, commit)

@@ -8,6 +8,8 @@ from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
+from odradek.sim.service_options import TABLE
+
 Partition = tuple[str, int]
 
 FAULT: Final = "fault"
@@ -19,7 +21,8 @@ JOIN_ENDED: Final = "join ended"
 """A consumer has read the response to a JoinGroup request, with or without an error."""
 ASSIGNED: Final = "assigned"
 DELIVERY: Final = "delivery"
-"""A service has received records. An HTTP request of the test counts as a record whose topic is its route."""
+"""A service has received records. An HTTP request of the test counts as a record whose topic is its route. So does
+a row that the test inserts, with its table as the topic, and the test itself as the receiver."""
 RESPONSE: Final = "response"
 """A service has sent the response to an HTTP request of the test. It has the tag `FAILED` unless its status is 2xx."""
 COMMIT_SENT: Final = "commit sent"
@@ -309,14 +312,25 @@ def program_of_life(life: str) -> str:
     return service_of(life).rpartition("-")[0]
 
 
+def is_table(topic: str) -> bool:
+    """Return whether a name is that of a table, such as `the table outbox`."""
+    return topic.startswith(TABLE)
+
+
 def is_route(topic: str) -> bool:
     """Return whether a name is that of an HTTP route, such as `POST orders:8080/orders`. No topic has a blank."""
-    return " " in topic
+    return " " in topic and not is_table(topic)
+
+
+def noun_of(topic: str) -> str:
+    """Return what reports call an input of this topic, route or table."""
+    return "request" if is_route(topic) else "row" if is_table(topic) else "record"
 
 
 def located(partition: Partition, offset: int) -> str:
-    """Return the position of a record or of a request as text."""
-    return f"request {offset} of {partition[0]}" if is_route(partition[0]) else f"{named(partition)} at {offset}"
+    """Return the position of a record, a request or a row as text."""
+    topic, _ = partition
+    return f"{noun_of(topic)} {offset} of {topic}" if " " in topic else f"{named(partition)} at {offset}"
 
 
 def spans(offsets: dict[Partition, range], most: int = 3) -> str:

@@ -177,7 +177,7 @@ def _findings(run: Run) -> tuple[list[str], bool]:
     counts = Counter((finding.kind, finding.target) for finding in findings)
     for sort, finding in list(sorts.items())[:FINDINGS_SHOWN]:
         others = f" It is one of {counts[sort]} such records." if counts[sort] > 1 else ""
-        noun = "request" if observed.is_route(finding.record.topic) else "record"
+        noun = observed.noun_of(finding.record.topic)
         lines += [f"The {noun} {finding.record} {finding.symptom}.{others}", *_trail(history, finding)]
         unproven = f"The events do not prove a cause. {finding.possibility}".rstrip()
         if finding.kind != observed.NEW_OUTCOME:  # Only the user knows whether anything has gone wrong.
@@ -262,8 +262,8 @@ def _steps(history: History, record: Followed) -> dict[int, str]:
     if (response := history.response_to(record)) is not None:
         steps[response] = events[response].text
     for delivery in record.deliveries:
-        if observed.is_route(record.topic):
-            steps[delivery] = "received it"
+        if observed.is_route(record.topic) or observed.is_table(record.topic):
+            steps[delivery] = "inserted it" if observed.is_table(record.topic) else "received it"
             continue
         steps[delivery] = f"received it, in {observed.spans(_only(events[delivery], record, delivery))}"
         sent = history.commit_past(record, delivery, (COMMIT_SENT,))

@@ -219,10 +219,13 @@ class MySql(Recipe):
 
     async def prepare(self, tools: Tools) -> None:
         for description, url in zip(self._descriptions, self._urls, strict=True):
-            name = "`" + url.database.replace("`", "``") + "`"
+            name = _name(url.database)
             use = f"create database if not exists {name}; use {name}; " if url.database else ""
             if description.schema or (use and not self._is_running):
                 await self._execute(tools, url, use + CREATION.sub(r"\g<0>if not exists ", description.schema))
+
+    async def execute(self, tools: Tools, url: StoreUrl, sql: str) -> None:
+        await self._execute(tools, url, f"use {_name(url.database)}; {sql}" if url.database else sql)
 
     async def advance_sequences(self, tools: Tools) -> None:
         if not self._is_running and (statements := await self._execute(tools, self._urls[0], ADVANCE)):
@@ -239,6 +242,10 @@ class MySql(Recipe):
         words += [f"--host={tools.server.host}", f"--port={tools.server.port}", "--default-character-set=utf8mb4"]
         words += [f"--user={url.user or 'root'}", "--loose-get-server-public-key"]
         return await tools.run(words, sql, {"MYSQL_PWD": url.password})
+
+
+def _name(identifier: str) -> str:
+    return "`" + identifier.replace("`", "``") + "`"
 
 
 def _text(value: str) -> str:

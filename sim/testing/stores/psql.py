@@ -38,6 +38,9 @@ class Psql(Recipe):
             if description.schema:
                 await _execute(tools, url, description.schema)
 
+    async def execute(self, tools: Tools, url: StoreUrl, sql: str) -> None:
+        await _execute(tools, url, sql)
+
     async def dump(self, tools: Tools) -> list[Row]:
         return [row for url in self._urls for row in rows_in(await _execute(tools, url, DUMP), url.database)]
 

@@ -4,7 +4,7 @@ import json
 from collections.abc import Iterator
 from typing import ClassVar, NamedTuple
 
-from odradek.sim.testing.stores.description import StoreDescription
+from odradek.sim.testing.stores.description import StoreDescription, StoreUrl
 from odradek.sim.testing.stores.exchanges import Dialect
 from odradek.sim.testing.stores.installation import ServerError
 from odradek.sim.testing.stores.tools import Tools
@@ -52,6 +52,10 @@ class Recipe:
 
     async def prepare(self, tools: Tools) -> None:
         """Create the databases and the users of the URLs in the running server, and apply the schemas."""
+
+    async def execute(self, tools: Tools, url: StoreUrl, sql: str) -> None:
+        """Run a statement in the database of a URL."""
+        raise ServerError("it takes no SQL")
 
     async def advance_sequences(self, tools: Tools) -> None:
         """Let the server generate other serial numbers than it would have."""

@@ -23,7 +23,7 @@ from odradek.sim.testing.network.scheduler import Scheduler
 from odradek.sim.testing.observing.observed import START
 from odradek.sim.testing.services.stage import Process, Stage
 from odradek.sim.testing.stores.database import Store, checked_seconds
-from odradek.sim.testing.stores.description import Product, StoreDescription
+from odradek.sim.testing.stores.description import Product, StoreDescription, StoreUrl
 from odradek.sim.testing.stores.installation import ServerError
 from odradek.sim.testing.stores.mongodb import MongoDb
 from odradek.sim.testing.stores.mysql import MySql
@@ -96,6 +96,14 @@ class Server(Store):
             except ServerError:
                 if self._restart is restart:  # Otherwise a crash has interrupted the dump.
                     raise
+
+    async def execute(self, url: StoreUrl, sql: str) -> None:
+        """Run a statement of the test in the database of a URL. This waits while the server is down."""
+        await self._wait_for_restart()
+        try:
+            await self.recipe.execute(self._tools, url, sql)
+        finally:
+            self._responses_at_last_dump = None  # The statement has not passed the proxy.
 
     async def advance_sequences(self) -> None:
         """Move the counters of generated ids, so that these ids differ from those of the other runs."""

@@ -45,6 +45,7 @@ class Tools:
         self._stage = stage
         self._values = {"data": str(self.data), "home": home, "host": server.host, "port": str(server.port)}
         self._processes = 0
+        self._files_in_use = asyncio.Lock()
         self.directory.mkdir()
 
     def filled(self, words: Sequence[str]) -> list[str]:
@@ -61,12 +62,16 @@ class Tools:
 
     async def run(self, words: Sequence[str], given: str = "", variables: Mapping[str, str] | None = None) -> bytes:
         """Run a command with the standard input `given`, and return its standard output."""
+        async with self._files_in_use:
+            return await self._run(words, given, variables or {})
+
+    async def _run(self, words: Sequence[str], given: str, variables: Mapping[str, str]) -> bytes:
         source, output, errors = (self.directory / name for name in ("input", "output", "errors"))
         source.write_text(given, "utf-8")
         output.write_bytes(b"")
         errors.write_bytes(b"")
         command = shlex.join([os.path.basename(words[0]), *words[1:]])[:100]
-        process = self._start(tool_machine(self.name), words, variables or {}, source, output, errors)
+        process = self._start(tool_machine(self.name), words, variables, source, output, errors)
         deadline = time.monotonic() + COMMAND_S_MAX
         try:
             while (ending := process.ending()) is None:

@@ -236,7 +236,7 @@ class Sweep:
         response = self._pacer.requests.responses.get(index)
         if response is not None and not response.shows_service:
             return PromiseBroken(f"{observed.NO_OUTAGE}: {when}, {subject.topic} gives {response}", offsets)
-        name = f"{'request' if subject.url else 'record'} {self._pacer.requests.text_of(subject)}"
+        name = f"{observed.noun_of(subject.topic)} {self._pacer.requests.text_of(subject)}"
         text = f"the new {name} ({located(partition, offset)}) still has the unusual outcome '{judged.outcome}'"
         return PromiseBroken(f"{observed.RECOVERY}: {when}, {text}", offsets)
 
@@ -293,7 +293,8 @@ class Sweep:
     async def _write_unparsable(self, share: Sequence[int], kills: bool) -> None:
         """Write an input that cannot be parsed in front of these inputs, and note if the service gets stuck at it. If a
         kill follows, the first few inputs go before it."""
-        neighbour = self._test.inputs[share[0]]
+        inputs = self._test.inputs
+        neighbour = next(own for own in (inputs[share[0]], *inputs) if own.topic not in self._test.tables)
         if kills:
             await self._pacer.write_at_once(share[:INPUTS_BEFORE_BAD_INPUT])
             share = share[INPUTS_BEFORE_BAD_INPUT:]

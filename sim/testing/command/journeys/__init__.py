@@ -1,1 +1,1 @@
-"""The HTTP requests that are a service's input: journeys, their steps, cookies and logins."""
+"""The inputs that are no records: journeys of HTTP requests with their steps, cookies and logins, and rows."""

@@ -237,7 +237,8 @@ def aims_of(profile: Profile, test: ServiceTest, kinds: tuple[str, ...], overwri
 
     without_reads = [moment for moment in moments if not profile.sites[moment].only_reads]
     first = [_at_first_read(cell, profile) for cell in cells_of(without_reads, NUMBERED_MOMENTS_MAX)]
-    first.append(Fault(int(test.seconds * 400), BAD_INPUT, EVERY_INSTANCE, 0, 0))
+    if any(record.topic not in test.tables for record in test.inputs):  # A table refuses what cannot be parsed.
+        first.append(Fault(int(test.seconds * 400), BAD_INPUT, EVERY_INSTANCE, 0, 0))
     if any(site.is_kafka for site in profile.sites.values()):
         first.append(Fault(int(test.seconds * 400), OUTAGE, EVERY_INSTANCE, 0, OUTAGE_MS))
     first += [cell._replace(kind=WITH_KILL[cell.kind]) for cell in first if cell.kind in WITH_KILL]

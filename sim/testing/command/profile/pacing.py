@@ -13,6 +13,7 @@ from http import HTTPStatus
 from typing import Final
 
 from odradek.sim.testing.command.journeys.requests import Requests
+from odradek.sim.testing.command.journeys.rows import Rows
 from odradek.sim.testing.command.profile.profile import (
     COMMIT_TIMER_MS_MIN,
     DELAYED_SENDS,
@@ -72,19 +73,20 @@ class Pacer:
         self._kills_at_commit: list[tuple[Fault, Location]] = []
         """The kills that wait for a commit past a certain record."""
         self.requests = Requests(controls.stage, test.inputs, profile.patience_s)
+        self._rows = Rows(test, world, self._observed)
         self._is_stalled = False
         self._loop = asyncio.get_running_loop()
         self._observed.after_event = self._strike_if_armed
 
     @property
     def written(self) -> dict[int, Location]:
-        """The inputs that must have their effects: the records, and the requests with a 2xx response."""
-        return self.records | self._requests_by_success(is_success=True)
+        """The inputs that must have their effects: the records, the rows, and the requests with a 2xx response."""
+        return self.records | self._rows.inserted | self._requests_by_success(is_success=True)
 
     @property
     def unconfirmed(self) -> dict[int, Location]:
-        """The requests that were sent, and got no 2xx response."""
-        return self._requests_by_success(is_success=False)
+        """The requests that were sent, and got no 2xx response, and the rows whose insert has failed."""
+        return self._rows.unconfirmed | self._requests_by_success(is_success=False)
 
     def _requests_by_success(self, is_success: bool) -> dict[int, Location]:
         indexes = (index for index, response in self.requests.responses.items() if response.is_success == is_success)
@@ -224,6 +226,9 @@ class Pacer:
         record = self._test.inputs[index]
         if record.url:
             self._tasks += self.requests.release(index)
+            return
+        if record.topic in self._test.tables:
+            self._tasks.append(asyncio.create_task(self._rows.insert(index)))
             return
         partition = record.topic, record.partition
         self._released[partition] += 1

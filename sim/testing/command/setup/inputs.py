@@ -1,4 +1,4 @@
-"""This module turns samples into the inputs of a run: records for topics, and HTTP requests for URLs.
+"""This module turns samples into the inputs of a run: records for topics, HTTP requests for URLs, and rows for tables.
 
 Its functions raise ValueError for samples and options that cannot work.
 """
@@ -18,8 +18,9 @@ from odradek.sim.testing.command.setup.registry import registry_with
 from odradek.sim.testing.command.setup.samples import PLACEHOLDER, numbered, read_text
 from odradek.sim.testing.command.setup.steps import numbered_step, step_to, texts_in
 from odradek.sim.testing.command.setup.system import Source, System, assignments
-from odradek.sim.testing.judging.fields import Fields, flattened
+from odradek.sim.testing.judging.fields import Fields, flattened, parsed
 from odradek.sim.testing.judging.model import Headers, Input, Schema, Step, main_step
+from odradek.sim.testing.observing.observed import is_table
 from odradek.sim.testing.reporting.redaction import without_secret_fields
 from odradek.sim.world.host import EPOCH_WALL_MS
 
@@ -76,7 +77,7 @@ def schemas_of(system: System) -> list[Schema]:
                 if (kind := SCHEMA_KINDS.get(Path(path).suffix.lower())) is None:
                     endings = ", ".join(SCHEMA_KINDS)
                     raise ValueError(f"--{part}-schema takes a file that ends with {endings}, not {path!r}")
-                if not isinstance(topic, Url):
+                if not (isinstance(topic, Url) or is_table(topic)):
                     schemas[Schema(f"{topic}-{part}", kind, read_text(path))] = None
     return list(schemas)
 
@@ -118,6 +119,8 @@ def _inputs(system: System, source: Source, numbers: range, schemas: list[Schema
             text = _shown(value or key or b"")
             key = _serialized("--key-type", source.options.key_type, key)
             value = _serialized("--value-type", source.options.value_type, value)
+            if is_table(destination) and not (isinstance(row := parsed(value), dict) and row):
+                raise ValueError(f"a sample for {destination} is a JSON object with its columns, and not {text}")
         except ValueError as error:
             raise ValueError(f"{source.origin}: {error}") from None
         partition = (number if key is None else zlib.crc32(key)) % partitions

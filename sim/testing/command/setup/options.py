@@ -14,10 +14,11 @@ from odradek.sim.testing.command.setup.approvals import SUFFIX, read_approvals
 from odradek.sim.testing.command.setup.inputs import before_of, inputs_of, schemas_of, spare_requests_of
 from odradek.sim.testing.command.setup.mechanism import entry_point_of, service_name
 from odradek.sim.testing.command.setup.samples import read_file
-from odradek.sim.testing.command.setup.store_options import stores_of
+from odradek.sim.testing.command.setup.store_options import input_table, stores_of
 from odradek.sim.testing.command.setup.system import FULL, System, assignments, redaction_of, with_defaults
 from odradek.sim.testing.judging.model import HOUR_S, Approvals, Demands, Reply, Role, ServiceTest, TestedService
 from odradek.sim.testing.network.addresses import parse_endpoint
+from odradek.sim.testing.observing.observed import is_table
 from odradek.sim.testing.scenarios.http_stand_in import address_of
 from odradek.sim.testing.traced.commands import processors_of
 
@@ -54,10 +55,13 @@ def service_test(system: System, defaults: dict[str, int] = FULL) -> ServiceTest
     if options.exactly_once and len(distinct) < len(inputs):
         raise ValueError("--exactly-once needs records that differ: put {n} into the samples")
     approvals = _approvals(options, approved_file_of(options, system.name or services[0].name))
+    stores = stores_of(system)
+    destinations = [source.destination for source in system.sources if not isinstance(source.destination, Url)]
     return ServiceTest(
         services=services,
         traced=False,
-        topics=[source.destination for source in system.sources if not isinstance(source.destination, Url)],
+        topics=[name for name in destinations if not is_table(name)],
+        tables={name: input_table(name, stores) for name in destinations if is_table(name)},
         declared_topics=system.topics,
         inputs=inputs,
         spare_requests=spare_requests_of(system),
@@ -77,7 +81,7 @@ def service_test(system: System, defaults: dict[str, int] = FULL) -> ServiceTest
         passwords=dict(map(_user, options.user)),
         cluster_addresses=cluster_addresses,
         refused_addresses=options.refuse,
-        stores=stores_of(system),
+        stores=stores,
         replies=replies,
         registry_url=registry_url,
         schemas=schemas,

@@ -8,9 +8,11 @@ import shutil
 from pathlib import Path
 from typing import Any, Final
 
-from odradek.sim.service_options import STORE_FIELDS
+from odradek.sim.service_options import STORE_FIELDS, TABLE
+from odradek.sim.testing.command.journeys.rows import NAME_QUOTES
 from odradek.sim.testing.command.setup.samples import read_text
 from odradek.sim.testing.command.setup.system import System
+from odradek.sim.testing.judging.model import InputTable
 from odradek.sim.testing.network.addresses import LOCALHOST, parse_endpoint
 from odradek.sim.testing.services.stage import PYTHON
 from odradek.sim.testing.stores.description import Product, StoreDescription, StoreUrl, by_server, parse_url
@@ -47,6 +49,20 @@ def stores_of(system: System) -> list[StoreDescription]:
     for group in by_server(descriptions):
         _check_server(group, options.real)
     return descriptions
+
+
+def input_table(destination: str, stores: list[StoreDescription]) -> InputTable:
+    """Find the table of `--table`. As in a verdict, its name begins with that of its store if there are several."""
+    name = destination.removeprefix(TABLE)
+    urls = {store.name: store.url for store in stores if store.url and store.product in NAME_QUOTES}
+    if not urls:
+        raise ValueError(f"--table {name} needs PostgreSQL, MySQL or MariaDB: give its URL with --store")
+    for store, url in urls.items():
+        if len(urls) == 1:
+            return InputTable(url, name)
+        if name.startswith(f"{store}."):
+            return InputTable(url, name.removeprefix(f"{store}."))
+    raise ValueError(f"--table must say which store it means, as in {min(urls)}.{name}: there are {', '.join(urls)}")
 
 
 def _name_for(url: StoreUrl, taken: dict[str, StoreFields]) -> str:

@@ -18,10 +18,10 @@ FULL: Final = {"nodes": 3, "instances": 2, "default_count": 200, "seconds": 15}
 
 
 class Source(NamedTuple):
-    """A source is one topic or one URL with the samples that the test sends there."""
+    """A source is one topic, URL or table with the samples that the test sends there."""
 
     destination: str
-    """The name of a topic, or a `service_options.Url`."""
+    """The name of a topic, a `service_options.Url`, or a result of `service_options.table`."""
     origin: str
     """Where the samples come from, for messages."""
     samples: list[bytes]
@@ -88,15 +88,16 @@ def system_of(options: Namespace) -> System:
 
 
 def sources_of(options: Namespace) -> list[Source]:
-    """Pair each `--topic` and `--post` with its `--records`, and read the samples. One file may serve all of them."""
+    """Pair each `--topic`, `--post` and `--table` with its `--records`, and read the samples. A file may serve all."""
     destinations: list[str] = list(dict.fromkeys(options.topic))
     if not destinations or not options.records:
-        raise ValueError("the service needs input: give --topic TOPIC or --post URL, and --records FILE")
+        raise ValueError("the service needs input: give --topic TOPIC, --post URL or --table TABLE, and --records FILE")
     paths: list[str] = options.records
     if 1 in (len(destinations), len(paths)):
         paths = paths[-1:] * len(destinations)
     if len(paths) != len(destinations):
-        raise ValueError(f"give one --records for each --topic and --post, not {len(paths)} for {len(destinations)}")
+        counts = f"{len(paths)} for {len(destinations)}"
+        raise ValueError(f"give one --records for each --topic, --post and --table, not {counts}")
     return [Source(name, path, _read_samples(path), options) for name, path in zip(destinations, paths, strict=True)]
 
 

@@ -143,9 +143,8 @@ class _Reader:
     def _sources(self, top: Fields, shared: argparse.Namespace, before: list[Step]) -> list[Source]:
         entries = top.get("inputs", [])
         if not isinstance(entries, list) or not all(isinstance(entry, Fields) for entry in entries):
-            raise top.error(
-                "inputs", '"inputs" needs a list, whose entries begin with "- topic:", "- post:" or "- steps:"'
-            )
+            beginnings = '"- topic:", "- post:", "- table:" or "- steps:"'
+            raise top.error("inputs", f'"inputs" needs a list, whose entries begin with {beginnings}')
         options = self._with_command_line(shared)
         sources = sources_of(options) if options.topic or options.records or not entries else []
         for fields in sorted(entries, key=lambda fields: "steps" in fields):  # Plain requests keep their routes.
@@ -169,15 +168,16 @@ class _Reader:
         if isinstance(source.destination, Url):
             self._steps.reserve(step_to(source.options.method, source.destination, b"", ()).route)
         elif before:
-            raise fields.error("before", 'a topic has no "before" of its own: move that to the top of the file')
+            raise fields.error("before", 'only requests have a "before" of their own: move it to the top of the file')
         elif kept := names_in(*source.samples) & names_kept_by(shared_before):
             raise BadLine(f"only a request can use the kept value {{{min(kept)}}}, and not a record", fields.line)
         return source._replace(before=before)
 
     def _source_of_samples(self, fields: Fields, own: argparse.Namespace) -> Source:
-        has_one_destination = len(own.topic) == 1  # The value of `post` is in that list too.
+        has_one_destination = len(own.topic) == 1  # The values of `post` and `table` are in that list too.
         if not has_one_destination or len(own.records) + ("samples" in fields) != 1:
-            raise BadLine('an input needs one "topic" or "post", and either "records" or "samples"', fields.line)
+            text = 'an input needs one "topic", "post" or "table", and either "records" or "samples"'
+            raise BadLine(text, fields.line)
         options = self._with_command_line(own)
         options.topic = own.topic
         options.records = own.records

@@ -109,6 +109,9 @@ def _check_roles(test: ServiceTest, observation: Observation, hint: str) -> None
         text = f"the service wrote nothing to {name} for {records}, without any fault. It wrote to {written}"
         advice = f"Check the samples. Name what only errors reach with --dead-letters{hint}"
         raise PromiseBroken(f"{SETUP}: {text}. {advice}")
+    if test.tables and not roles.targets(Role.OUTPUT):  # Rows have no offsets that could show a stall or a skip.
+        text = f"the service wrote no output for the rows of {', '.join(test.tables)}, without any fault"
+        raise PromiseBroken(f"{SETUP}: {text}. Check that it takes the samples for new rows{hint}")
 
 
 def own_error(events: Sequence[Event]) -> str:

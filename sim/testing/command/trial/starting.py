@@ -11,6 +11,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from odradek.sim.testing.command.journeys.requests import servers_of, steps_of
+from odradek.sim.testing.command.journeys.rows import server_of
 from odradek.sim.testing.command.profile.pacing import POLL_S
 from odradek.sim.testing.command.profile.profile import Profile
 from odradek.sim.testing.command.profile.progress import Progress
@@ -133,7 +134,7 @@ class Starter:
     def _unready(self) -> str:
         """Return the description of an input that no service takes yet; empty if there is none."""
         positions = self._observed.clients.positions
-        wanted = {(record.topic, record.partition) for record in self._test.inputs if not record.url}
+        wanted = {(record.topic, record.partition) for record in self._test.inputs if record.topic in self._test.topics}
         if unread := sorted(wanted - positions.keys()):
             read = ", ".join(map(named, sorted(positions)[:6])) or "nothing"
             text = f"the service has not fetched {named(unread[0])} after {START_S:g} s. It fetches {read}"
@@ -142,6 +143,9 @@ class Starter:
             if not instances:
                 advice = "Its host must be localhost or the name of a service, and its port one that the service opens"
                 return f"no service listens for {route} after {START_S:g} s. {advice}"
+        for name, table in self._test.tables.items():
+            if not server_of(self._world, table).clients:
+                return f"no service has connected to the store of {name} after {START_S:g} s. Check its URL"
         return ""
 
     def _check_starts(self) -> None:

@@ -222,7 +222,7 @@ def test_a_file_from_windows_is_read():
         (STEPS + "{get: billing}\n    samples: [a]\n", 'an input with steps has no field "samples"'),
         (f"{SERVICE}    working_dir: nowhere\n{INPUT}", "no working directory nowhere"),
         (f"{SERVICE}\tinputs: []\n", "line 4: invalid YAML: it is indented with a tab"),
-        (f"{SERVICE}{INPUT}    samples: [a]\n", 'line 5: an input needs one "topic" or "post"'),
+        (f"{SERVICE}{INPUT}    samples: [a]\n", 'line 5: an input needs one "topic", "post" or "table"'),
         (f"{SERVICE}{INPUT}  - {{topic: orders, samples: [a]}}\n", "line 7: orders has an input already"),
         (f"{SERVICE}{INPUT}    key-type: uint\n", 'line 7: "key-type" is one of string, short'),
         (f"{SERVICE}{INPUT}    key-type: long\n    key-field: id\n", "--key-type long cannot write b'order-0'"),
