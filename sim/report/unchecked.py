@@ -21,7 +21,7 @@ COMPARABLE: Final = (
     *("PartitionReplication", "RestoredReplica", "Controller", "Elr", "HandOver"),
     *("KRaft", "KRaftReconfig", "KRaftSnapshot", "RestoredVoter"),
     *("TxnCoordinator", "TxnPartition", "TxnOffsets", "GroupConsumer", "SharePartition"),
-    *("Compaction", "Tiering", "Mirror"),
+    *("Compaction", "Tiering", "Mirror", "Erasure"),
 )
 """The specifications with which a run can be compared, if it has their number of nodes and their workload."""
 

@@ -23,6 +23,7 @@ from odradek.core.wire.erasure import (
 from odradek.core.wire.trash import EmptyTrashRequest
 from odradek.sim.checkers.erasure import AcceptedErasure, ErasedRecords
 from odradek.sim.checkers.model import NamedPartition
+from odradek.sim.checkers.refinement.erasures import ErasureTie
 from odradek.sim.clients import messages
 from odradek.sim.clients.client import Client, ClientOperation, Program, Sleep
 from odradek.sim.clients.options import ClientOptions
@@ -75,6 +76,8 @@ def attach(run: Simulation) -> None:
         host.worker = host.worker or SimulatedWorker(host.timed_disk)
     for partition in (EVENTS, PURGED, PROFILES):
         run.model.partitions.pop(partition, None)
+    if run.plan.tied:
+        run.ties.add(ErasureTie(run.account.evidence))
     eraser = Eraser(run)
     run.watch.others.append(eraser.checker)
     run.faults.restored.append(eraser.checker.disk_restored)

@@ -2,6 +2,7 @@
 
 import pytest
 
+from odradek.sim.canaries.edits import Edit, edited
 from odradek.sim.checkers.erasure import COMPARED, SEARCHED
 from odradek.sim.fleets.fleet import quickly
 from odradek.sim.plans.draw import command_options, draw_plan
@@ -20,3 +21,34 @@ def test_erasures_are_confirmed_and_break_no_rule(seed, nodes):
     assert outcome.code == OK, box(outcome, seed, command)
     assert outcome.tallies[SEARCHED]
     assert outcome.tallies[COMPARED]
+    assert outcome.tallies["spec Erasure.Report"] >= nodes * outcome.tallies["spec Erasure.Confirm"] > 0
+
+
+@pytest.mark.parametrize(
+    ("module", "old", "new", "seed", "nodes", "words"),
+    [
+        (
+            "watch",
+            "if not self._stamps.raise_to(",
+            "if False and self._stamps.raise_to(",
+            "1",
+            1,
+            "after Report: stamp",
+        ),
+        (
+            "controller",
+            "if unreported in ([], [node]):",
+            "if len(unreported) <= 2:",
+            "4",
+            3,
+            "Confirm() is not allowed",
+        ),
+    ],
+    ids=["a report before its stamp is stored", "a confirmation before the last report"],
+)
+def test_the_specification_refuses_a_step_that_comes_too_early(module, old, new, seed, nodes, words):
+    edit = Edit(f"odradek.core.features.erasure.{module}", old, new)
+    with edited(edit.module, edit.source()):
+        outcome = quickly(draw_plan(seed, SAFETY_MS, nodes=nodes, workloads=WORKLOADS))
+
+    assert words in box(outcome, seed, "")

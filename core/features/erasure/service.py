@@ -15,6 +15,8 @@ from odradek.core.types import Now, TopicPartition
 from odradek.core.wire.erasure import AlterErasuresRequest, ErasureReport
 
 REQUEST_TIMEOUT_MS: Final = 10_000
+REPORT_LABEL: Final = "erasure"
+"""The subject of the label for the action `Report` of `specs/Erasure.tla`."""
 
 
 class Erasures(PartitionReviews[ErasureServices, ErasureWatch, ErasureReport]):
@@ -50,6 +52,7 @@ class Erasures(PartitionReviews[ErasureServices, ErasureWatch, ErasureReport]):
             return 1
         if (report := watch.review(now, out)) is not None:
             self._reports[partition] = report
+            out.label(REPORT_LABEL, "Report", partition, report, self.stamps.of(partition))
         image = broker.metadata.image
         erasures = image.erasures.get(partition, NO_ERASURES)
         if watch.obstacle is None and (image.partition(partition) is None or not erasures.is_pending):
