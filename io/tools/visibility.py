@@ -65,7 +65,7 @@ def require_visible_groups(client: Client, chosen: NameFilter, cluster: str = "t
         return response.hidden_count
 
     # Only Odradek reports the number. From any other broker it is -1.
-    if any(count != 0 for count in client.each_broker(hidden_count).values()):
+    if any(count != 0 for count in client.each_broker(hidden_count).checked().values()):
         raise Failed(
             f"{cluster} may have groups that this user cannot see, and their offsets would be left out: give the user "
             "DESCRIBE on the cluster and on the groups, name the groups with --group, or pass --no-groups"

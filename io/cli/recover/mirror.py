@@ -28,7 +28,6 @@ from odradek.io.tools.destructive.steps import DestructiveStep, named
 from odradek.io.tools.mirror import status as states
 from odradek.io.tools.mirror.driver import drive
 from odradek.io.tools.mirror.rounds import RoundReport, run_round
-from odradek.io.tools.visibility import require_visible_groups
 
 if TYPE_CHECKING:
     from odradek.io.tools.mirror.verify import ComparedPartition
@@ -146,7 +145,7 @@ def verify(argv: list[str]) -> int:
     options.source_options(parser)
     choice_options(parser, "topic", "group")
     options.registry_options(parser, "compare")
-    _same_registry_option(parser)
+    _waiver_options(parser)
     output_option(parser, "one object")
     add_cluster_options(parser, streams=True)
     args = parser.parse_args(argv)
@@ -157,12 +156,13 @@ def verify(argv: list[str]) -> int:
         topics = _copies_to_verify(args, source, target, originals.listing.id or "")
         for coverage in (originals, copies):
             coverage.limit_to(name for name in topics if name not in args.topic)
-        require_visible_groups(source, groups_of(args), "the source")
+        options.require_visible(args, source)
         verification = Verification(options.topics_of(args), groups_of(args), int(args.timeout * 1000))
         drive(verification, source, target)
         if verification.failure:
             raise Failed(shown(verification.failure))
-        warnings = AccessCopier(source, target).differences()
+        access = AccessCopier(source, target)
+        warnings = access.differences()
         warnings += options.schema_copier(args).differences() if args.from_registry else []
         with originals, copies:
             forecast = Forecast(source, target, topics)
@@ -170,18 +170,23 @@ def verify(argv: list[str]) -> int:
                 comparisons = list(compared(source, target, topics, progress, forecast))
             finally:
                 progress.end()
-        warnings += forecast.warnings()
+        problems = [*access.lockouts(will_copy_acls=False), *forecast.problems()]
+        warnings += [*forecast.warnings, *(problems if args.accept_problems else ())]
         vanished = _vanished(originals, copies)
         scans = {name: scan for name, scan in forecast.scans.items() if name not in vanished}
         schemas = _schema_problem(args, source, target, scans, will_copy=False)
     if topics.keys() <= vanished.keys():
         raise Failed(f"nothing was compared: {'; '.join(map(str, list(vanished.values())[:5]))}")
-    return _show_comparisons(args, comparisons, verification.differences, vanished, warnings, schemas)
+    failures = {"the schemas": [schemas] if schemas else [], "not checked": forecast.gaps}
+    failures["after the move"] = [] if args.accept_problems else problems
+    return _show_comparisons(args, comparisons, verification.differences, vanished, warnings, failures)
 
 
-def _same_registry_option(parser: Parser) -> None:
+def _waiver_options(parser: Parser) -> None:
     about = "clients keep the source's schema registry, so the target needs no schemas"
     parser.add_argument("--same-registry", action="store_true", help=about)
+    about = "only warn of batches, broker settings, ACLs and logins that will fail after the move"
+    parser.add_argument("--accept-problems", action="store_true", help=about)
 
 
 def _schema_problem(
@@ -221,10 +226,10 @@ def _show_comparisons(
     others: list[Difference],
     vanished: dict[str, Vanished],
     warnings: list[str],
-    schema_problem: str,
+    failures: dict[str, list[str]],
 ) -> int:
     """Print the result of `verify`, and return its exit code. `comparisons` are about the records, and `others` are the
-    other differences. Those about `vanished` topics are left out."""
+    other differences. Those about `vanished` topics are left out. `failures` has further errors by subject."""
     comparisons = [comparison for comparison in comparisons if comparison.place.topic not in vanished]
     warnings = [*warnings, *map(str, vanished.values())]
     differences = {str(comparison.place): comparison.difference for comparison in comparisons if comparison.difference}
@@ -237,9 +242,8 @@ def _show_comparisons(
         else:
             differences.setdefault(difference.subject, difference.text)
             errors.append(shown(difference.text))
-    if schema_problem:
-        differences["the schemas"] = schema_problem
-        errors.append(schema_problem)
+    differences |= {subject: "; ".join(texts) for subject, texts in failures.items() if texts}
+    errors += [shown(text) for texts in failures.values() for text in texts]
     counts = {"partitions": len(comparisons), "records": sum(comparison.records for comparison in comparisons)}
     behind = sum(comparison.behind for comparison in comparisons)
     text = f"Compared {plural(counts['records'], 'record')} in {plural(len(comparisons), 'partition')}: "
@@ -265,9 +269,9 @@ def promote(argv: list[str]) -> int:
     ):
         _require_matches(args, source, target)
         if source is not None:
-            require_visible_groups(source, plan.groups, "nothing was promoted: the source")
+            options.require_visible(args, source, "nothing was promoted: the source")
         rounds = {} if source is None else options.extra_rounds(args, source, target)
-        forecast = [] if source is None else _quick_forecast(args, source, target)
+        forecast, unchecked = ([], []) if source is None else _require_safe_move(args, source, target)
         warn_harmless(map(shown, forecast))
         with StatusLine() as line:
             drive(promotion, source, target, lambda: line.show(shown(promotion.waits_for)[:150]))
@@ -279,7 +283,7 @@ def promote(argv: list[str]) -> int:
         if names := [name for name in promotion.topics if name not in promotion.earlier]:
             announce(target, DestructiveStep(f"This ends the copying of {named('topic', names)} from the source."))
         if promotion.earlier:
-            announce(target, _copying_again([name for name in rounds if name != options.ONCE]))
+            announce(target, _copying_again(list(rounds)))
         try:
             reports = {name: run_round(name, copy) for name, copy in rounds.items()}
             warnings += [text for report in reports.values() for text in report.warnings]
@@ -296,7 +300,7 @@ def promote(argv: list[str]) -> int:
     fields = {"topics": names, "groups": promotion.moved_groups, "warnings": forecast + warnings}
     show_result(args.output, text, **fields, result="promoted")
     warn_harmless(map(shown, warnings))
-    exit_code = show_errors(shown(text) for report in reports.values() for text in report.errors)
+    exit_code = show_errors(map(shown, [*unchecked, *(text for report in reports.values() for text in report.errors)]))
     if exit_code:
         print("The topics are promoted; remove the causes, and run this again for the rest.", file=sys.stderr)
     if promotion.grown:
@@ -318,19 +322,24 @@ def _require_matches(args: argparse.Namespace, source: Client | None, target: Cl
         raise Failed(f"{unmatched}; nothing was promoted")
 
 
-def _quick_forecast(args: argparse.Namespace, source: Client, target: Client) -> list[str]:
-    """Return warnings about what will fail after the move. Clients are stopped meanwhile, so a broker that does not
-    respond must neither delay the promotion for long nor prevent it. Raises `Failed` if the target would
-    lack the schemas of the records."""
+def _require_safe_move(args: argparse.Namespace, source: Client, target: Client) -> tuple[list[str], list[str]]:
+    """Raise `Failed` if clients will fail after the move. Returns warnings, and the checks that have failed. Clients
+    are stopped meanwhile, so a broker that does not respond must neither delay the promotion long nor prevent it."""
+    from odradek.io.tools.mirror.access import AccessCopier  # noqa: PLC0415 - start-up time
+
     try:
         with source.deadline.within(FORECAST_S_MAX), target.deadline.within(FORECAST_S_MAX):
+            problems = AccessCopier(source, target).lockouts(will_copy_acls=args.acls)
             forecast = options.sampled_forecast(args, source, target, _mirrored(target, args, partitions=False))
-            warnings = forecast.warnings()
+            problems += forecast.problems()
     except ClientError as error:
-        return [f"it was not checked what will fail after the move: {error}"]
+        return [], [f"it was not checked what will fail after the move: {error}"]
     if problem := _schema_problem(args, source, target, forecast.scans, will_copy=bool(args.from_registry)):
         raise Failed(f"nothing was promoted: {problem}")
-    return warnings
+    if problems and not args.accept_problems:
+        show_errors(map(shown, problems))
+        raise Failed("nothing was promoted: correct this, or pass --accept-problems")
+    return [*problems, *forecast.warnings], forecast.gaps
 
 
 def _copying_again(kinds: list[str]) -> DestructiveStep | None:
@@ -401,7 +410,7 @@ def _promote_options(argv: list[str]) -> argparse.Namespace:
     add("--quiet", type=positive, default=2.0, metavar="S", help="how long the source must be idle (2)")
     choice_options(parser, "topic", "group")
     options.extra_options(parser)
-    _same_registry_option(parser)
+    _waiver_options(parser)
     output_option(parser, "one object")
     add_cluster_options(parser, streams=True, timeout_s=60.0)
     args = parser.parse_args(argv)

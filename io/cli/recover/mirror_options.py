@@ -27,6 +27,7 @@ from odradek.io.client.admin.mirrors import has_mirrors
 from odradek.io.client.coverage import Coverage
 from odradek.io.client.errors import ClientError, NoBroker
 from odradek.io.tools.mirror.rounds import Round, RoundReport
+from odradek.io.tools.visibility import require_visible_groups, require_visible_topics
 
 if TYPE_CHECKING:
     from odradek.io.tools.mirror.forecast import Forecast
@@ -34,9 +35,6 @@ if TYPE_CHECKING:
 
 VARIABLES = "ODRADEK_FROM_"
 SCHEMAS = "schemas"
-ONCE = "leftovers"
-"""The name, in a `Rounds` dict of periodic copy functions, of the one function that runs only once. It copies nothing,
-and returns warnings about what the mirror does not copy."""
 
 Rounds = dict[str, Round]
 """The functions that copy what a mirror copies besides topics and groups (ACLs, quotas, schemas), by name."""
@@ -132,6 +130,12 @@ def require_two(source: Client, target: Client) -> None:
         raise Failed("--from and -b name the same cluster")
 
 
+def require_visible(args: argparse.Namespace, source: Client, cluster: str = "the source") -> None:
+    """Raise `Failed` if topics or groups that the options choose may be hidden from the source's user."""
+    require_visible_topics(source, args.topic, cluster)
+    require_visible_groups(source, groups_of(args), cluster)
+
+
 def extra_rounds(args: argparse.Namespace, source: Client, target: Client) -> Rounds:
     """Return the functions that copy schemas, ACLs and quotas, as far as the options request that. They use the
     connections of both clients."""
@@ -149,7 +153,7 @@ def extra_rounds(args: argparse.Namespace, source: Client, target: Client) -> Ro
         rounds["ACLs"] = access.acls
     if args.quotas:
         rounds["quotas"] = access.quotas
-    return rounds | {ONCE: lambda: RoundReport(access.leftovers())}
+    return rounds
 
 
 def sampled_forecast(args: argparse.Namespace, source: Client, target: Client, topics: Iterable[str]) -> Forecast:

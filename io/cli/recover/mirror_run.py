@@ -22,13 +22,17 @@ from odradek.io.cli.shared.choices import choice_options, groups_of
 from odradek.io.cli.shared.listening import add_allow_host_option, listening
 from odradek.io.cli.shared.progress import StatusLine
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, int_range, positive
+from odradek.io.client import Client
 from odradek.io.client.tasks import sleep
+from odradek.io.tools.mirror.access import AccessCopier
 from odradek.io.tools.mirror.driver import drive
 from odradek.io.tools.mirror.metrics import Figures, exposition, figures
 from odradek.io.tools.mirror.rounds import RoundReport, run_round
 
 METRICS_S = 1.0
 LOG_S = 60.0
+ONCE = "leftovers"
+"""The name of the round that copies nothing, and runs only once."""
 
 
 def run_mirror(argv: list[str]) -> int:
@@ -44,16 +48,10 @@ def run_mirror(argv: list[str]) -> int:
     )
     with options.target_client(args) as target, options.source_client(args) as source, StatusLine() as line:
         options.require_two(source, target)
+        options.require_visible(args, source)
         mirror = Mirror(plan)
         watch = _Watch(mirror, line, Notes(sys.stderr, "info", args.log_format))
-        rounds = options.extra_rounds(args, source, target)
-        leftovers = rounds[options.ONCE]
-        rounds[options.ONCE] = lambda: RoundReport(
-            [
-                *leftovers().warnings,
-                *options.sampled_forecast(args, source, target, source.metadata().topics).warnings(),
-            ]
-        )
+        rounds = options.extra_rounds(args, source, target) | {ONCE: lambda: _early_notice(args, source, target)}
         where = f", metrics on http://{_serve(args.listen, args.allow_host, watch)}/metrics" if args.listen else ""
         Thread(target=watch.repeat, args=(rounds, args.interval), name="extras", daemon=True).start()
         print(f"mirror ready from {source.addresses[0]} to {target.addresses[0]}{where}", flush=True)
@@ -65,6 +63,14 @@ def run_mirror(argv: list[str]) -> int:
         raise Failed(mirror.failure)
     print("All mirrored topics are promoted.")
     return 0
+
+
+def _early_notice(args: argparse.Namespace, source: Client, target: Client) -> RoundReport:
+    """Name what `promote` will object to, while there is still time to correct it."""
+    access = AccessCopier(source, target)
+    forecast = options.sampled_forecast(args, source, target, source.metadata().topics)
+    problems = [*access.lockouts(will_copy_acls=args.acls), *forecast.problems()]
+    return RoundReport([*problems, *access.differences(), *forecast.warnings, *forecast.gaps])
 
 
 class _Watch:
@@ -123,7 +129,7 @@ class _Watch:
                 sleep(min(interval_s, 0.2))
                 continue
             for name, copy in rounds.items():
-                if name == options.ONCE and name in logged:
+                if name == ONCE and name in logged:
                     continue
                 report = run_round(name, copy)
                 texts = [*report.errors, *report.warnings]

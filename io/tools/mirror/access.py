@@ -10,7 +10,7 @@ from odradek.core.features.mirroring.client.promotion import abbreviated_list
 from odradek.core.security.acl import Acl
 from odradek.core.security.quota import Entity
 from odradek.io.client import Client
-from odradek.io.client.admin.acl_copy import AclCopy, describe, matches_no_client
+from odradek.io.client.admin.acl_copy import AclCopy, matches_no_client
 from odradek.io.client.admin.configs import GROUP, config_resources
 from odradek.io.client.errors import ClientError
 from odradek.io.client.tasks import await_earlier_tasks, together
@@ -73,18 +73,33 @@ class AccessCopier:
         together(at_target | at_source, copy).checked()
         return RoundReport(errors=errors)
 
-    def differences(self) -> list[str]:
-        """Compare the ACLs and quotas of the source and the target cluster, and return messages about the differences.
-        Nothing is changed. ACLs or quotas that the user may not list in both clusters are not compared."""
-        warnings = []
+    def lockouts(self, *, will_copy_acls: bool) -> list[str]:
+        """Return why clients of the source will not get the same access to the target. Nothing is changed. What the
+        user may not list, or a cluster does not have, is not compared."""
+        problems = []
         with suppress(ClientError):
-            acls = set(self._source.list_acls()) ^ set(self._target.list_acls())
-            if void := [describe(acl) for acl in sorted(acls) if matches_no_client(acl)]:
-                warnings.append(f"ACLs that match no client cannot be copied: {abbreviated_list(void)}")
+            acls = () if will_copy_acls else set(self._source.list_acls()) - set(self._target.list_acls())
             if principals := sorted({acl.principal for acl in acls if not matches_no_client(acl)}):
-                warnings.append(
-                    f"the ACLs of {abbreviated_list(principals)} differ: --acls of run and promote copies them"
+                problems.append(f"the target lacks ACLs of {abbreviated_list(principals)}: --acls copies them")
+        with suppress(ClientError):
+            if users := sorted(self._source.list_users().keys() - self._target.list_users().keys()):
+                problems.append(
+                    f"passwords cannot be copied: create {abbreviated_list(users)} with odradek user create"
                 )
+        with suppress(ClientError):
+            owners = {token.owner for token in self._source.list_tokens()}
+            with suppress(ClientError):  # A target without tokens refuses to list them.
+                owners -= {token.owner for token in self._target.list_tokens()} if owners else set()
+            if owners:
+                problems.append(
+                    f"delegation tokens cannot be copied: give {abbreviated_list(sorted(owners))} new ones with "
+                    "odradek token create"
+                )
+        return problems
+
+    def differences(self) -> list[str]:
+        """Return the differences in quotas and in the settings of groups, which lock no client out."""
+        warnings = []
         with suppress(ClientError):
             there, here = self._source.list_quotas(), self._target.list_quotas()
             entities = [entity for entity in there | here if there.get(entity) != here.get(entity)]
@@ -92,20 +107,6 @@ class AccessCopier:
                 warnings.append(
                     f"the quotas of {abbreviated_list(names)} differ: --quotas of run and promote copies them"
                 )
-        return warnings
-
-    def leftovers(self) -> list[str]:
-        """Warn of passwords, delegation tokens and settings of groups, which are not copied. There is no warning if the
-        user may not list them, or if the source has none."""
-        warnings = []
-        with suppress(ClientError):
-            if users := sorted(self._source.list_users().keys() - self._target.list_users().keys()):
-                warnings.append(
-                    f"passwords cannot be copied: create {abbreviated_list(users)} with odradek user create"
-                )
-        with suppress(ClientError):
-            if self._source.list_tokens():
-                warnings.append("delegation tokens cannot be copied: create new ones with odradek token create")
         with suppress(ClientError):
             if groups := sorted({*config_resources(self._source, GROUP)} - {*config_resources(self._target, GROUP)}):
                 warnings.append(

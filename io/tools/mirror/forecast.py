@@ -3,7 +3,7 @@
 A mirror copies every batch, also one that the target would refuse from a producer. And it copies no settings of
 brokers. So this module checks the source's batches, broker settings and ACLs with a node's own validation code.
 
-If something cannot be read, a warning says so, unless the user has no right to read broker settings or ACLs.
+If something cannot be read, `gaps` says so, unless the user has no right to read broker settings or ACLs.
 
 Invariant: neither cluster is changed.
 """
@@ -25,6 +25,7 @@ from odradek.core.records.read import DECOMPRESSED_BYTES_DEFAULT
 from odradek.core.records.validate import Rules, accepting
 from odradek.io.base.runtime import monotonic
 from odradek.io.client import Client, TopicPartition
+from odradek.io.client.admin.acl_copy import matches_no_client
 from odradek.io.client.admin.configs import BROKER, TOPIC, ConfigEntry, describe_configs, read_configs
 from odradek.io.client.admin.offsets import EARLIEST, LATEST, offsets_at
 from odradek.io.client.errors import ClientError, Unsupported, is_denied
@@ -47,20 +48,21 @@ CHECKED_SETTINGS = (
 
 
 class Forecast:
-    """The warnings for a migration. Pass batches of the source to `check`, or call `sample`; then call `warnings`."""
+    """What will fail after a move. Pass batches of the source to `check`, or call `sample`; then call `problems`."""
 
     def __init__(self, source: Client, target: Client, topics: Iterable[str]) -> None:
         self._source = source
         self.scans: dict[str, TopicScan] = defaultdict(TopicScan)
         """The schema ids in a sample of each topic's batches."""
-        self._gaps: list[str] = []
-        """A warning for each check that could not be made."""
+        self.gaps: list[str] = []
+        """A sentence about each check that has failed."""
+        self.warnings: list[str] = []
         self._refusals: dict[str, str] = {}
-        """For each topic, a warning about its first batch that the target would refuse."""
+        """For each topic, a sentence about its first batch that the target would refuse."""
         bounds = [int(entry.value or 0) for entry in self._broker_settings(target) if entry.name == DECOMPRESSED_BATCH]
         bytes_max = min(bounds, default=DECOMPRESSED_BYTES_DEFAULT)
         described = read_configs(source, TOPIC, topics)
-        self._gaps += [f"the batches of {topic} were not checked: {error}" for topic, error in described.errors.items()]
+        self.gaps += [f"the batches of {topic} were not checked: {error}" for topic, error in described.errors.items()]
         self._rules = {
             topic: _rules({entry.name: entry.value for entry in entries if entry.value}, bytes_max)
             for topic, entries in described.succeeded.items()
@@ -82,10 +84,10 @@ class Forecast:
         try:
             unread = self._read_newest(monotonic() + SAMPLE_S)
         except ClientError as error:
-            self._gaps.append(f"it was not checked whether the target accepts the producers' batches: {error}")
+            self.gaps.append(f"it was not checked whether the target accepts the producers' batches: {error}")
             return
         if unread:
-            self._gaps.append(
+            self.warnings.append(
                 f"the producers' batches in {unread:,} partitions were not checked: mirror verify does it"
             )
 
@@ -102,29 +104,33 @@ class Forecast:
                 return len(fetcher.positions)
             fetcher.poll()
 
-    def warnings(self) -> list[str]:
+    def problems(self) -> list[str]:
         settings = list(unsupported(self._broker_settings(self._source)))
-        return list(dict.fromkeys([*self._refusals.values(), *settings, *self._refused_acls(), *self._gaps]))
+        return list(dict.fromkeys([*self._refusals.values(), *settings, *self._refused_acls()]))
 
     def _refused_acls(self) -> Iterator[str]:
         try:
             acls = self._source.list_acls()
         except ClientError as error:
             if not (is_denied(error) or isinstance(error, Unsupported) or error.code == ErrorCode.SECURITY_DISABLED):
-                yield f"the ACLs of the source were not checked: {error}"
+                self.gaps.append(f"the ACLs of the source were not checked: {error}")
             return
         for acl in acls:
             try:
                 acl.check()
             except Refused as refused:
-                yield f"after the move, an ACL of {acl.principal} will be missing: {refused.message}"
+                text = f"after the move, an ACL of {acl.principal} will be missing: {refused.message}"
+                if matches_no_client(acl):
+                    self.warnings.append(text)
+                else:
+                    yield text
 
     def _broker_settings(self, client: Client) -> list[ConfigEntry]:
         try:
             brokers = describe_configs(client, BROKER, map(str, client.cluster(()).nodes))
         except ClientError as error:
             if not is_denied(error):
-                self._gaps.append(f"the settings of the brokers at {client.addresses[0]} were not checked: {error}")
+                self.gaps.append(f"the settings of the brokers at {client.addresses[0]} were not checked: {error}")
             return []
         return [entry for entries in brokers.values() for entry in entries]
 
@@ -161,7 +167,7 @@ def refusal_of(stored: memoryview, rules: Rules) -> str | None:
 
 
 def unsupported(entries: Iterable[ConfigEntry]) -> Iterator[str]:
-    """Yield a warning for each setting of the source's brokers that clients will miss at the target."""
+    """Yield a sentence about each setting of the source's brokers that clients will miss at the target."""
     for entry in entries:
         if entry.value and not entry.default:
             for why in _objections(unprefixed(entry.name), entry.value):

@@ -62,7 +62,7 @@ def test_a_move_with_the_least_rights(sides, odradek, tmp_path):
         for resource, operations in zip(("--topic=orders", "--group=billing"), rights, strict=True):
             granted = (f"--operation={operation}" for operation in operations.split())
             odradek.ok("acl", "add", "--allow-principal=User:mirror", resource, *granted, *getattr(sides, side).admin)
-    old, new, both = sides.old.admin, sides.new.admin, sides.both("mirror")
+    old, new, both = sides.old.admin, sides.new.admin, (*sides.both("mirror"), "--topic=orders")
     odradek.ok("produce", "orders", *old, stdin=b"a\nb\nc\n")
     odradek.ok("consume", "orders", "-g", "billing", "-o", "start", "-n", "2", *old)
 
@@ -110,6 +110,14 @@ def test_acls_quotas_and_schemas_follow_and_passwords_are_named(sides, odradek, 
             wait_until(lambda: "User:shop" not in odradek.ok("acl", "list", *new).out, "the removal of the ACL")
             odradek.ok("mirror", "status", "--topic=stock", "--wait=100", *new)
         last = source.register("last", Source("AVRO", '"string"'))
+        refused = odradek("mirror", "promote", *sides.both("admin"), *extras)
+        assert (refused.code, "create shop with" in refused.err, "nothing was promoted" in refused.err) == (
+            1,
+            True,
+            True,
+        )
+        with sides.new.connect() as client:
+            client.set_password("shop", "secret")
         verified = odradek.ok("mirror", "verify", *sides.both("admin"), *extras[2:])
         assert f"version 1 of subject last has the id {last} at the source, and is missing" in verified.err
 

@@ -26,9 +26,12 @@ def test_each_command_names_the_topic_whose_batches_the_target_will_refuse(odrad
         with MirrorProcess(tmp_path, *both, "--interval", "0.2") as mirror:
             odradek.ok("mirror", "status", "--wait", "100", "-b", new.bootstrap_servers)
             wait_until(lambda: "after the move" in mirror.log(), "the warning")
-            outputs = [mirror.log(), *(odradek.ok("mirror", verb, *both).err for verb in ("verify", "promote"))]
+            refused = [odradek("mirror", verb, *both) for verb in ("verify", "promote")]
+            assert "promoted" not in odradek.ok("mirror", "status", "-b", new.bootstrap_servers).out
+            accepted = [odradek.ok("mirror", verb, *both, "--accept-problems") for verb in ("verify", "promote")]
 
-    for output in outputs:
+    assert [outcome.code for outcome in refused] == [1, 1]
+    for output in (mirror.log(), *(outcome.err for outcome in (*refused, *accepted))):
         assert output.count("after the move") == 1
         assert "a producer of state will fail" in output
         assert "limits.decompressed.batch.bytes" in output
@@ -70,6 +73,8 @@ def test_an_acl_that_only_kafka_stores_is_named(monkeypatch):
         for host in ("*", "shop-1")
     ]
 
-    (warning,) = Forecast(source, source, ()).warnings()
+    forecast = Forecast(source, source, ())
 
+    assert forecast.problems() == []  # It matches no client at the source either.
+    (warning,) = forecast.warnings
     assert "'shop-1' is not an IP address" in warning

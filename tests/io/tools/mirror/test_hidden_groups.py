@@ -24,3 +24,14 @@ def test_hidden_groups_stop_a_promotion_unless_the_groups_are_named_or_waived(od
         assert REFUSAL in error_of()
         assert "no mirrored topic" in error_of("--group", "ours")
         assert "no mirrored topic" in error_of("--no-groups")
+
+
+def test_hidden_topics_stop_a_mirror_and_a_promotion_unless_the_topics_are_named(odradek):
+    with Broker(config=SETTINGS) as source, Broker() as target, Client(source.bootstrap_servers) as client:
+        client.create_topics(["ours", "theirs"], partitions=1, configs={}).checked()
+        deny(client, Operation.DESCRIBE, ResourceType.TOPIC, "theirs")
+        clusters = ("--from", source.bootstrap_servers, "-b", target.bootstrap_servers)
+
+        for verb in ("promote", "run"):
+            assert "may have topics that this user cannot see" in odradek("mirror", verb, *clusters).err
+        assert "no mirrored topic" in odradek("mirror", "promote", *clusters, "--topic", "ours").err

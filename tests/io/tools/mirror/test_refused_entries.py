@@ -121,7 +121,7 @@ def test_a_promotion_outlives_a_failed_forecast_and_a_second_one_names_what_it_r
         both = ("--from", old.bootstrap_servers, "-b", new.bootstrap_servers)
         with MirrorProcess(tmp_path, *both, "--interval", "0.2"):
             odradek.ok("mirror", "status", "--wait", "100", "-b", new.bootstrap_servers)
-            first, second = (odradek.ok("mirror", "promote", "--quotas", "--quiet", "0.1", *both) for _ in range(2))
+            first, second = (odradek("mirror", "promote", "--quotas", "--quiet", "0.1", *both) for _ in range(2))
 
-    assert "it was not checked" in first.err
+    assert (first.code, "it was not checked" in first.err, "Promoted 1 topic" in first.out) == (1, True, True)
     assert ["since the earlier promotion" in outcome.err for outcome in (first, second)] == [False, True]
