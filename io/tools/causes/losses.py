@@ -2,8 +2,8 @@
 reset has skipped after such a loss.
 
 A running consumer commits within seconds after it has jumped over deleted records, and its lag then shows nothing. The
-loss is known from a node's note, or because a reading has found the group's offset below the start of the log. Several
-nodes and readings may report the same offsets, so the record has ranges, and not a count.
+loss is known from a node's note of that jump or of a reset, or because a reading has found the group's offset below the
+start of the log. Several nodes and readings may report the same offsets, so the record has ranges, and not a count.
 
 Invariant: an offset counts once, and a record only grows until it lapses, `LOSS_MS` after its last new loss. That holds
 also if the node that noted it restarts.
@@ -12,6 +12,7 @@ also if the node that noted it restarts.
 from collections.abc import Collection, Iterable, Mapping
 from typing import NamedTuple
 
+from odradek.core.base.client_notes import MAY_BE_COMMIT
 from odradek.io.client import TopicPartition
 from odradek.io.client.admin.notes import ClientNote, NodeNotes, NoteKind
 from odradek.io.tools.causes import sentences
@@ -90,13 +91,21 @@ class LossLedger:
     def __init__(self) -> None:
         self._present: dict[str, dict[TopicPartition, _Present]] = {}
         self._past: dict[str, dict[TopicPartition, LostOffsets]] = {}
+        self._resets: dict[str, dict[tuple[TopicPartition, range], int]] = {}
+        """The resets that the previous reading has shown, as `_forward_resets` returns them."""
 
     def keep_only(self, groups: Collection[str]) -> None:
         self._present = {name: losses for name, losses in self._present.items() if name in groups}
         self._past = {name: losses for name, losses in self._past.items() if name in groups}
+        self._resets = {name: resets for name, resets in self._resets.items() if name in groups}
 
     def update(
-        self, group: GroupLag, own_notes: Iterable[ClientNote], all_notes: NodeNotes, now_ms: int
+        self,
+        group: GroupLag,
+        own_notes: Collection[ClientNote],
+        all_notes: NodeNotes,
+        starts: Mapping[TopicPartition, int],
+        now_ms: int,
     ) -> list[Observation]:
         """Take in a reading of the group and the notes that belong to it. Returns the sentence about all its losses,
         unless the verdicts of its partitions say all."""
@@ -111,6 +120,12 @@ class LossLedger:
             if _proves_a_loss(note, group, now_ms):
                 partition = TopicPartition(note.topic, note.partition)
                 past[partition] = past.get(partition, LostOffsets()).with_note(note, now_ms)
+        # Each reset is judged once: a later deletion of records that were skipped on purpose is no loss.
+        judged, self._resets[name] = self._resets.get(name, {}), _forward_resets(own_notes)
+        for (partition, offsets), age_ms in self._resets[name].items():
+            deleted = range(offsets.start, min(offsets.stop, starts.get(partition, 0)))
+            if len(deleted) > 1 and age_ms <= LOSS_MS and (partition, offsets) not in judged:  # One may be a marker.
+                past[partition] = past.get(partition, LostOffsets()).with_range(deleted, now_ms - age_ms)
         ahead = {partition: loss.offsets for partition, loss in present.items() if not loss.is_over}
         past = {at: lost for at, lost in past.items() if at in ahead or now_ms - lost.at_ms <= LOSS_MS}
         if present:
@@ -133,6 +148,17 @@ def _present(lag: PartitionLag, before: _Present | None, is_share: bool, now_ms:
     offsets = range(lag.unread_from, lag.unread_from + lag.lost)
     since_ms = before.since_ms if before is not None and before.offsets == offsets else now_ms
     return _Present(offsets, lag.owner is not None and not is_share, is_over=lag.is_loss_over, since_ms=since_ms)
+
+
+def _forward_resets(notes: Iterable[ClientNote]) -> dict[tuple[TopicPartition, range], int]:
+    """Return the offsets over which a client outside the group has moved it, with the age of each such reset in ms."""
+    return {
+        (TopicPartition(note.topic, change.partition), range(change.old, change.new)): note.age_ms
+        for note in notes
+        if note.kind is NoteKind.OFFSETS_RESET and note.reason != MAY_BE_COMMIT
+        for change in note.offsets
+        if 0 <= change.old < change.new
+    }
 
 
 def skipped_by_resets(

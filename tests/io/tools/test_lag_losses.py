@@ -6,6 +6,7 @@ from odradek.io.client import TopicPartition
 from odradek.io.client.admin.notes import ClientNote, NoteKind
 from odradek.io.client.member import GroupMember
 from odradek.io.tools.causes.losses import RANGES_MAX, LostOffsets
+from odradek.io.tools.causes.watch import CauseWatch
 from odradek.io.tools.lag import reading
 from odradek.io.tools.lag.ages import Age
 from odradek.io.tools.lag.monitor import Monitor, judged
@@ -115,6 +116,46 @@ def test_the_reason_of_a_group_counts_the_losses_of_all_its_partitions(admin):
     admin.delete_records({PARTITION: 8, other: 8}).checked()
 
     assert Monitor().poll(admin).groups["g"].reason == "in all, 11 records were deleted before they were read"
+
+
+def lost_records(admin, monitor, causes):
+    return sum(found.lost for found in causes.poll(admin, monitor.poll(admin)).groups["g"].observations)
+
+
+def watcher():
+    return Monitor(), CauseWatch(groups_per_poll=10, seconds_per_poll=2.0, reads_records=False)
+
+
+def stop_at(admin, offset):
+    """Leave a group that has had a member, so that a later commit is certainly a reset."""
+    member = GroupMember(admin, "g", ("t",))
+    member.join()
+    member.leave()
+    admin.commit("g", {PARTITION: offset})
+
+
+@pytest.mark.parametrize("new_offset", [8, 10])
+def test_a_loss_before_a_reset_counts_the_same_whenever_the_monitor_has_looked(admin, new_offset):
+    stop_at(admin, 2)
+    steady, seldom, late = watcher(), watcher(), watcher()
+    assert [lost_records(admin, *each) for each in (steady, seldom)] == [0, 0]
+    admin.delete_records({PARTITION: 8}).checked()
+    lost_records(admin, *steady)
+
+    admin.commit("g", {PARTITION: new_offset})
+
+    assert [lost_records(admin, *each) for each in (steady, seldom, late)] == [6, 6, 6]
+
+
+def test_records_that_are_deleted_after_a_reset_has_skipped_them_are_no_loss(admin):
+    stop_at(admin, 2)
+    steady = watcher()
+    admin.commit("g", {PARTITION: 10})
+    lost_records(admin, *steady)
+
+    admin.delete_records({PARTITION: 8}).checked()
+
+    assert lost_records(admin, *steady) == 0
 
 
 def jump(offset, start, total):
