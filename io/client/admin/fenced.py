@@ -62,17 +62,17 @@ def note_fenced(client: Client, live: Collection[int], subject: str) -> list[int
     return fenced
 
 
-def missing_coordinators[T](client: Client, live: Collection[int], topic: str, subject: str) -> Results[int, T]:
-    """Return an error for each fenced broker with a partition of the coordinators' `topic` that has no leader.
-    Otherwise the live brokers have taken over all its groups or transactional ids, which `subject` names."""
+def missing_coordinators[T](client: Client, live: Collection[int], topic: str) -> Results[int, T]:
+    """Return an error for each fenced broker with a partition of the coordinators' `topic` that has no leader, or
+    may have none. Otherwise the live brokers have taken over all its groups or transactional ids."""
     fenced = fenced_brokers(client, live)
     try:
         partitions = client.topics([topic])[topic].partitions if fenced else ()
     except ClientError as error:
         if is_denied(error):
-            with missing.optional():  # Few users may describe the topic, and usually another broker has taken over.
-                missing.note(f"any {subject} that broker {fenced[0]} still has", f"{IS_DOWN}; {error}")
-        elif error.code != ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
+            why = f"{IS_DOWN}, and this user needs DESCRIBE on {topic} to see whether others have taken over"
+            return Results({node: BrokerDown(why) for node in fenced})
+        if error.code != ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
             raise
         return Results()
     return Results(

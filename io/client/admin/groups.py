@@ -102,7 +102,7 @@ class GroupState(NamedTuple):
 def groups_by_broker(client: Client) -> Results[int, list[Listed]]:
     """The groups that each broker coordinates. A broker that is down has an error, unless others have taken over."""
     live = client.nodes()
-    results: Results[int, list[Listed]] = missing_coordinators(client, live, OFFSETS_TOPIC, "groups")
+    results: Results[int, list[Listed]] = missing_coordinators(client, live, OFFSETS_TOPIC)
     results |= client.each_broker(lambda node, link: listed_at(link, f"groups of broker {node}"), live)
     return results
 
@@ -222,15 +222,19 @@ def _visible[T](results: Results[str, T]) -> dict[str, T]:
 
 
 def committed_at(
-    link: Link, groups: Sequence[str], *, require_stable: bool = False
+    link: Link, groups: Sequence[str], *, require_stable: bool = False, groups_at_once: int = GROUPS_AT_ONCE
 ) -> Results[str, dict[TopicPartition, Committed]]:
     """The committed offsets of groups that one broker coordinates.  Nothing is retried.  With `require_stable`, a group
     that has offsets in an unfinished transaction gets the error UNSTABLE_OFFSET_COMMIT."""
-    return _offsets_at(link, groups, _commits, require_stable)
+    return _offsets_at(link, groups, _commits, require_stable, groups_at_once)
 
 
 def _offsets_at[T](
-    link: Link, groups: Sequence[str], read: Callable[[str, GroupOffsetsResponse], T], require_stable: bool = False
+    link: Link,
+    groups: Sequence[str],
+    read: Callable[[str, GroupOffsetsResponse], T],
+    require_stable: bool = False,
+    groups_at_once: int = GROUPS_AT_ONCE,
 ) -> Results[str, T]:
     """Fetch all offsets of these groups, and return what `read` makes of each group's response."""
     results: Results[str, T] = Results()
@@ -242,7 +246,7 @@ def _offsets_at[T](
         wanted = tuple(OffsetFetchRequestGroup(group_id=name, topics=None, mark_overdue=True) for name in names)
         return {entry.group_id: entry for entry in link.ask(request(groups=wanted), highest=BY_NAME).groups}
 
-    for responses in together(batched(groups, GROUPS_AT_ONCE), fetch).checked().values():
+    for responses in together(batched(groups, groups_at_once), fetch).checked().values():
         for name, row in responses.items():
             try:
                 results[name] = read(name, row)

@@ -26,7 +26,9 @@ class ShareOffset(NamedTuple):
     leader_epoch: int | None
 
 
-def share_offsets_at(link: Link, groups: Sequence[str]) -> Results[str, dict[TopicPartition, ShareOffset]]:
+def share_offsets_at(
+    link: Link, groups: Sequence[str], groups_at_once: int = GROUPS_AT_ONCE
+) -> Results[str, dict[TopicPartition, ShareOffset]]:
     """The offsets of share groups that one broker coordinates.  Nothing is retried."""
     results: Results[str, dict[TopicPartition, ShareOffset]] = Results()
 
@@ -50,7 +52,7 @@ def share_offsets_at(link: Link, groups: Sequence[str]) -> Results[str, dict[Top
             }
             results[group.group_id] = error_of(code, f"group {group.group_id}", group.error_message) or offsets
 
-    together(batched(groups, GROUPS_AT_ONCE), describe).checked()
+    together(batched(groups, groups_at_once), describe).checked()
     return results
 
 

@@ -15,7 +15,8 @@ from odradek.core.features.mirroring.client.state import NameFilter
 from odradek.core.wire.groups import ListGroupsRequest
 from odradek.io.base.errors import Failed
 from odradek.io.client import Client, Cluster, TopicPartition
-from odradek.io.client.admin.group_kinds import SHARE
+from odradek.io.client.admin.fenced import missing_coordinators
+from odradek.io.client.admin.group_kinds import GROUPS_AT_ONCE, SHARE
 from odradek.io.client.admin.groups import EMPTY, Committed, committed_at
 from odradek.io.client.admin.offsets import EARLIEST, offsets_on
 from odradek.io.client.admin.share_groups import share_offsets_at
@@ -66,6 +67,8 @@ class GroupReader:
         self._committing: set[str] = set()
         """The groups whose offsets have changed between two readings."""
         self._failed_comparisons = 0
+        self._fenced: dict[int, ClientError] = {}
+        """The brokers that are down, if this user cannot see whether others have taken over their groups."""
         require_visible_groups(client, chosen)
         self.read_before_cut()
         if (patterns := chosen.unmatched(self._before.types)) and not self._before.outages:
@@ -88,7 +91,8 @@ class GroupReader:
         """Add the offsets to the result of `list_groups`, in one round trip and without waiting for a coordinator.
         `changed_around_cut` must then confirm them."""
         idle = set() if checks_stability else self._idle_beyond_limit(reading)
-        self._add_offsets(reading, idle, checks_stability)
+        # A connection limits the requests in flight, so many small ones would take several round trips.
+        self._add_offsets(reading, idle, checks_stability, groups_at_once=len(reading.types) or 1)
         self._taken_from_before = {name: self._before.offsets[name] for name in idle}
         reading.offsets |= self._taken_from_before
 
@@ -113,7 +117,11 @@ class GroupReader:
     def _read(self) -> GroupReading:
         if EVERY_NAME in self._chosen.excluded:
             return GroupReading()
-        reading = self.list_groups(self._client.metadata([OFFSETS_TOPIC]))
+        cluster = self._client.metadata([OFFSETS_TOPIC])
+        topic = cluster.topics.get(OFFSETS_TOPIC)
+        is_hidden = topic is not None and topic.error == ErrorCode.TOPIC_AUTHORIZATION_FAILED
+        self._fenced = missing_coordinators(self._client, cluster.nodes, OFFSETS_TOPIC).errors if is_hidden else {}
+        reading = self.list_groups(cluster)
         self._add_offsets(reading)
         return reading
 
@@ -147,14 +155,19 @@ class GroupReader:
             f"the groups in partition {number} of {OFFSETS_TOPIC} were not saved: no broker serves it"
             for number in sorted(unserved)
         ]
+        reading.outages += [f"groups of broker {node} may be missing: {error}" for node, error in self._fenced.items()]
         return reading
 
     def _add_offsets(
-        self, reading: GroupReading, skipped: Collection[str] = (), checks_stability: bool = False
+        self,
+        reading: GroupReading,
+        skipped: Collection[str] = (),
+        checks_stability: bool = False,
+        groups_at_once: int = GROUPS_AT_ONCE,
     ) -> None:
         def read_at(node: int) -> None:
             names = [name for name in reading.names_by_broker[node] if name not in skipped]
-            _read_offsets(self._client.node(node), names, reading, checks_stability)
+            _read_offsets(self._client.node(node), names, reading, checks_stability, groups_at_once)
 
         _at_brokers(reading.names_by_broker, read_at, reading)
 
@@ -171,16 +184,19 @@ def _at_brokers(nodes: Iterable[int], read: Callable[[int], None], reading: Grou
         reading.outages.append(f"some groups of broker {node} were not saved: {error}")
 
 
-def _read_offsets(link: Link, names: list[str], reading: GroupReading, checks_stability: bool) -> None:
+def _read_offsets(
+    link: Link, names: list[str], reading: GroupReading, checks_stability: bool, groups_at_once: int
+) -> None:
     """Add the offsets of these groups, which one broker coordinates, to `reading`."""
     consumers = [name for name in names if reading.types[name] != SHARE]
     shares = [name for name in names if reading.types[name] == SHARE]
     results, starts = both(
-        lambda: committed_at(link, consumers, require_stable=checks_stability), lambda: share_offsets_at(link, shares)
+        lambda: committed_at(link, consumers, require_stable=checks_stability, groups_at_once=groups_at_once),
+        lambda: share_offsets_at(link, shares, groups_at_once),
     )
     unstable = [name for name, error in results.errors.items() if error.code == ErrorCode.UNSTABLE_OFFSET_COMMIT]
     reading.unstable += unstable
-    results.update(committed_at(link, unstable))
+    results.update(committed_at(link, unstable, groups_at_once=groups_at_once))
     results.update(starts.errors)
     for name, offsets in starts.succeeded.items():
         results[name] = {at: Committed(share.start, "") for at, share in offsets.items() if share.start is not None}

@@ -10,11 +10,13 @@ from collections.abc import Collection, Iterable, Mapping
 from types import MappingProxyType
 from typing import NamedTuple
 
+from odradek.core.controller.state.names import OFFSETS_TOPIC
 from odradek.core.errors import ErrorCode
 from odradek.io.base.runtime import time
 from odradek.io.base.text import plural
 from odradek.io.client import Client, Cluster, TopicPartition
 from odradek.io.client.admin.activity import Fetches, GroupActivity, activity_at, fetches_at
+from odradek.io.client.admin.fenced import missing_coordinators
 from odradek.io.client.admin.group_kinds import SHARE
 from odradek.io.client.admin.groups import STABLE, Group, GroupState, committed_at, states_at
 from odradek.io.client.admin.lag import offsets_in
@@ -124,6 +126,9 @@ def read(
     vanished: list[Vanished] = []
     by_broker = together(cluster.nodes, lambda node: _groups_at(client.node(node), only, vanished))
     problems = [str(error) for error in by_broker.errors.values()]
+    if only is None and OFFSETS_TOPIC not in cluster.topics:  # Otherwise its leaders show whether groups are missing.
+        fenced = missing_coordinators(client, cluster.nodes, OFFSETS_TOPIC).errors
+        problems += [f"the groups of broker {node} may be missing: {error}" for node, error in fenced.items()]
     results: Results[str, GroupState] = Results()
     activity: Results[str, GroupActivity] = Results()
     for coordinated in by_broker.succeeded.values():

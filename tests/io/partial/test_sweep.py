@@ -129,6 +129,20 @@ def test_groups_and_lags_are_complete_when_other_nodes_have_taken_over(monkeypat
         assert client.group_lags(["g0"]).checked()["g0"].total == 1
 
 
+@pytest.mark.parametrize(
+    "command", ["group list", "group list --status --watch 0.1", "txn list", "backup {path} --topic t1"]
+)
+def test_a_user_who_cannot_see_whether_others_have_taken_over_gets_no_success(world, tmp_path, command):
+    for topic in ("__consumer_offsets", "__transaction_state"):
+        world.deny("ALL", f"TOPIC {topic}")
+    world.lab.ok(command.format(path=tmp_path / "before"), ALICE)
+    fence(world)
+
+    outcome = world.lab.run(command.format(path=tmp_path / "after"), ALICE, timeout_s=5)
+
+    assert (outcome.code, "whether others have taken over" in outcome.err) == (1, True), outcome
+
+
 @pytest.mark.parametrize("command", ["sql 'select count(*) from t0'", "export t0 {path}"])
 def test_a_reader_waits_for_a_short_transaction_that_hides_a_record(world, tmp_path, command):
     world.produce(HELD_BACK, 1)

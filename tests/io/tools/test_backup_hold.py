@@ -5,7 +5,8 @@ import pytest
 from odradek.core.features.transactions.commit_hold import HOLD_MS_MAX
 from odradek.core.wire.commits import OffsetFetchRequest
 from odradek.io.client import TopicPartition
-from odradek.io.client.link import Link
+from odradek.io.client.link import IN_FLIGHT_BYTES_MAX, Link
+from odradek.io.client.tasks import together
 from odradek.io.tools.backup import cut, groups
 from odradek.io.tools.backup.archive import read_manifest
 from tests.sim.commands.row import commit, create_topic
@@ -22,6 +23,8 @@ SETTINGS = {
 }
 TOPICS = ("debits", "credits")
 ROUND_TRIPS = 5
+NAME_BYTES = 500
+"""With long names, a few hundred groups fill the requests that a connection may have in flight."""
 
 
 class Site:
@@ -91,6 +94,16 @@ def test_a_distant_backup_holds_commits_for_five_round_trips_and_is_consistent(s
     debits, credited = (site.lab.ok(f"consume r.{name} -e").lines for name in TOPICS)
     assert debits == credited
     assert site.lab.admin.committed_offsets("r.writer") == {TopicPartition("r.debits", 0): len(debits)}
+
+
+def test_many_committing_groups_add_no_round_trip_to_a_hold(site, tmp_path):
+    names = [str(number).rjust(NAME_BYTES, "g") for number in range(2 * IN_FLIGHT_BYTES_MAX // NAME_BYTES)]
+    together(names, lambda name: commit(site.lab.admin, name, "debits", 1)).checked()
+
+    assert site.back_up(tmp_path, 300).code == 0
+
+    assert site.groups_in_holds == {"writer", *names}
+    assert site.holds_s == [pytest.approx(ROUND_TRIPS * 0.3 + cut.DRAIN_S_FIRST, abs=0.1)]
 
 
 def test_a_line_that_is_too_slow_for_a_hold_is_blamed_and_not_the_brokers(site, tmp_path):
