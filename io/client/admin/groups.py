@@ -205,20 +205,11 @@ def _positions(group: str, response: GroupOffsetsResponse) -> dict[TopicPartitio
 def groups_at(link: Link, only: Collection[str] | None = None) -> dict[str, Group]:
     """Describe the groups that one broker coordinates, or `only` these among them. Groups that this client may not
     describe are left out; other errors are raised."""
-    return {name: state.group for name, state in _visible(states_at(link, only)).items()}
-
-
-def commits_at(link: Link, groups: Sequence[str]) -> dict[str, dict[TopicPartition, Committed]]:
-    """Read the committed offsets of groups that one broker coordinates. Groups that were deleted, or that this client
-    may not describe, are left out; other errors are raised."""
-    return _visible(committed_at(link, groups))
-
-
-def _visible[T](results: Results[str, T]) -> dict[str, T]:
-    for error in results.errors.values():
+    states = states_at(link, only)
+    for error in states.errors.values():
         if error.code not in INVISIBLE:
             raise error
-    return results.succeeded
+    return {name: state.group for name, state in states.succeeded.items()}
 
 
 def committed_at(

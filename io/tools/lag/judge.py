@@ -21,6 +21,8 @@ FIRST_INTERVAL_MS = 60 * 60_000
 
 LONG_POLL_MS = 30_000
 """A fetch at the end of a log may wait for this long."""
+FETCH_PAUSE_MS_MAX = FIRST_INTERVAL_MS // 2
+"""After this time without a fetch, a member does not fetch, however long the records had waited before."""
 SILENCE_MS = 20_000
 """By default, clients send a heartbeat every 3 or 5 s."""
 REPEATS_MIN = 2
@@ -160,7 +162,9 @@ def _of_stuck_member(lag: PartitionLag) -> Verdict:
 
     waited_ms = window.at_ms - window.waiting_since
     is_at_end = fetching.offset is not None and fetching.offset >= lag.end
-    if fetching.age_ms is None or fetching.age_ms > max(waited_ms // 2, is_at_end * LONG_POLL_MS):
+    # A library fetches ahead for a while after its application has hung, so the first half of the wait shows nothing.
+    pause_ms_max = min(waited_ms // 2, SILENCE_MS if is_silent else FETCH_PAUSE_MS_MAX)
+    if fetching.age_ms is None or fetching.age_ms > max(pause_ms_max, is_at_end * LONG_POLL_MS):
         return Verdict.SILENT if is_silent else Verdict.DOES_NOT_FETCH
     is_inherited = progress.mover is Mover.UNKNOWN and lag.committed and not lag.interval_ms
     if (is_at_end or fetching.has_advanced) and is_inherited and waited_ms < FIRST_INTERVAL_MS:

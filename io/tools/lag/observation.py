@@ -92,11 +92,6 @@ class Observation(NamedTuple):
     def text(self) -> str:
         return f"{self.fact}; {self.advice}" if self.advice else self.fact
 
-    @property
-    def public_text(self) -> str:
-        """The text without users, hosts, keys and values."""
-        return self.public().text
-
     def public(self) -> Observation:
         return self._replace(fact=self.public_fact, advice=self.public_advice or self.advice)
 

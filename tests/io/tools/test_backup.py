@@ -13,7 +13,7 @@ from odradek.core.security.acl import Acl
 from odradek.io.base.errors import Failed
 from odradek.io.cli.shared.progress import Progress
 from odradek.io.client import Client, TopicPartition
-from odradek.io.client.admin.groups import commit, commits_at, committed_offsets
+from odradek.io.client.admin.groups import commit, committed_at, committed_offsets
 from odradek.io.client.admin.quotas import alter_quotas
 from odradek.io.client.fetcher import Fetcher
 from odradek.io.testing import Broker, Cluster
@@ -55,7 +55,7 @@ def test_another_cluster_gets_the_records_settings_and_positions(odradek, name, 
         assert odradek.ok("consume", name, *WHOLE, *at).bytes == odradek.ok("consume", name, *WHOLE).bytes
         old, new = (odradek.ok("topic", "describe", name, "-o", "json", *where).objects[0] for where in ((), at))
         assert new["configs"] == old["configs"]
-        assert commits_at(client.any(), [name])[name] == {
+        assert committed_at(client.any(), [name]).checked()[name] == {
             TopicPartition(name, 0): (0, ""),
             TopicPartition(name, 1): (first + 2, "ü"),
         }
@@ -122,7 +122,7 @@ def test_a_topic_that_was_written_since_its_restore_is_not_resumed(odradek, at_b
     again = odradek("restore", saved, "--prefix", "r", "--resume", *at)
 
     assert (again.code, "has records that are not from this backup" in again.err) == (1, True)
-    assert commits_at(client.any(), [f"r{name}"])[f"r{name}"][TopicPartition(f"r{name}", 1)].offset == 11
+    assert committed_at(client.any(), [f"r{name}"]).checked()[f"r{name}"][TopicPartition(f"r{name}", 1)].offset == 11
 
 
 def with_offsets(odradek, topic):

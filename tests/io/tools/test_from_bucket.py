@@ -24,7 +24,7 @@ from odradek.io.cli.shared.progress import Progress
 from odradek.io.client import Client, TopicPartition
 from odradek.io.client.admin.acls import list_acls
 from odradek.io.client.admin.configs import describe_configs
-from odradek.io.client.admin.groups import commits_at
+from odradek.io.client.admin.groups import committed_at
 from odradek.io.client.admin.quotas import list_quotas
 from odradek.io.client.admin.share_groups import share_offsets
 from odradek.io.client.admin.users import set_password, upsertion, users
@@ -172,7 +172,9 @@ def test_a_cluster_comes_back_and_then_comes_back_again(odradek, objects, bucket
         )
         assert odradek.ok("consume", "old", "-e", "-f", "%o ", *at).out.split() == list(map(str, range(7, 40)))
         assert odradek.ok("consume", "table", "-e", "-f", "%o:%k ", *at).out == "0:a 1:b 2:a "
-        assert {at.topic: committed.offset for at, committed in commits_at(client.any(), ["g"])["g"].items()} == {
+        assert {
+            at.topic: committed.offset for at, committed in committed_at(client.any(), ["g"]).checked()["g"].items()
+        } == {
             "t": 3,
             "plain": 3,
             "old": 45,

@@ -60,9 +60,9 @@ def test_the_public_form_has_no_user_host_key_or_message():
 
     assert sum("secret" in observation.fact for observation in observations) > 10
     assert [
-        observation.public_text
+        observation.public().text
         for observation in observations
-        if "secret" in observation.public_text or "10.9.9.9" in observation.public_text
+        if "secret" in observation.public().text or "10.9.9.9" in observation.public().text
     ] == []
 
 

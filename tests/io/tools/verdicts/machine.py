@@ -80,6 +80,8 @@ class Watched:
         self.changed_at = 0
         self.is_blameless = True
         """Whether it has kept up, caught up or rested all its life."""
+        self.left_at_offset: int | None = None
+        """The committed offset when the group turned to another topic, unless a member has come back since."""
         self.gauges: list[dict[str, float]] = []
         self.alerts: dict[int, set[str]] = {}
         """The alerts of which one must fire at a tick; none may if the set is empty."""
@@ -95,6 +97,10 @@ class Watched:
                 app.habits.commits_every,
                 app.habits.is_member,
             )
+        if app.habits.subscription in (world.MOVED, world.CREATED):
+            self.left_at_offset = app.committed
+        if habits.is_member and habits.state != world.RESTS:
+            self.left_at_offset = None
         app.change(traffic, habits)
         if event in ("backlog", "loss"):
             app.write(100 * RATE if event == "backlog" else 10 * RATE)
@@ -104,6 +110,11 @@ class Watched:
             app.rewind()
         self.is_blameless &= event != "loss" and (self.keeps_up or habits.state == world.RESTS)
         self.changed_at = app.tick
+
+    @property
+    def shows_its_topic(self) -> bool:
+        """A group that had turned to another topic shows its return only by a member or by a commit."""
+        return self.app.habits.subscription == world.OWN and self.left_at_offset != self.app.committed
 
     @property
     def reads(self) -> bool:
@@ -128,6 +139,8 @@ class Watched:
             return ({ERR}, {STALLED}) if is_visible else ({WARN, ERR, None}, None)
         if habits.subscription == world.CREATED:
             return {WARN} if app.traffic.every else {OK, WARN}, set()
+        if not self.shows_its_topic:
+            return ANY_STATUS, set()
         if habits.state == world.RESTS:
             return {ERR} if is_visible else ANY_STATUS, set()
         if app.committed > app.end:
@@ -174,7 +187,7 @@ class Watched:
         app = self.app
         statuses, alerts = self.expected(may_read)
         if app.tick - app.lost_at <= LOSS_TICKS + 1:
-            assert status != OK or app.habits.subscription != world.OWN or app.lost_at < app.tick - LOSS_TICKS + 1
+            assert status != OK or not self.shows_its_topic or app.lost_at < app.tick - LOSS_TICKS + 1
             return
         assert status in statuses, f"the status should be one of {statuses}"
         if alerts is not None:
@@ -184,6 +197,8 @@ class Watched:
             assert f"member {app.name} " in reason, "a stall names its member"
             assert f"offset {app.committed}" in reason or not app.stores_offsets, "a stall names its offset"
             words = {world.PAUSES: "does not fetch", world.RETRIES: "again and again", world.DIES: "no heartbeat"}
+            if app.position > app.offsets[-1]:  # It has processed all, so it has nothing to retry.
+                del words[world.RETRIES]
             assert words.get(app.habits.state, "does not commit") in reason
 
     def rule_test(self) -> dict[str, object]:
