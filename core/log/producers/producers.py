@@ -109,6 +109,14 @@ def check(header: Header, producer: Producer | None) -> Duplicate | None:
     raise Refused(ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, f"sequence {first}, expected {expected}")
 
 
+def is_retry(header: Header, producer: Producer | None) -> bool:
+    """Return whether `check` takes a batch for one that the log has already."""
+    try:
+        return check(header, producer) is not None
+    except Refused:
+        return False
+
+
 def after(header: Header, last_offset: Offset, producer: Producer | None) -> Producer:
     """The producer's state after a data batch that ends at `last_offset`.  The base offset in the header is not
     used."""

@@ -24,7 +24,7 @@ from odradek.core.connections.session import NO_RESPONSE, Call
 from odradek.core.errors import ErrorCode, InvalidRecords, Refused, RoutineRefusal
 from odradek.core.kernel.broker import Broker
 from odradek.core.kernel.features import SchemaCheck
-from odradek.core.log.producers.producers import Duplicate
+from odradek.core.log.producers.producers import Duplicate, is_retry
 from odradek.core.records.batch import TRANSACTIONAL_BIT, Header
 from odradek.core.records.validate import (
     UNDECIDED,
@@ -365,7 +365,7 @@ class ProduceTask:
             buffer = records if type(records) is memoryview else _view(records or b"")
             header, work = quick_check(buffer, rules, now.wall, scheduler.left)
             if work == UNDECIDED:
-                self._begin_validation(topic, buffer, header, rules, now, out)
+                self._begin_validation(topic, leader, buffer, header, rules, now, out)
             else:
                 scheduler.left -= work
         if self.partial is not None:
@@ -511,7 +511,7 @@ class ProduceTask:
         self.broker.client_notes.add(event, now.mono)
 
     def _begin_validation(
-        self, topic: Topic, batch: memoryview, header: Header, rules: Rules, now: Now, out: Out
+        self, topic: Topic, leader: Leader, batch: memoryview, header: Header, rules: Rules, now: Now, out: Out
     ) -> None:
         """Set `partial` to the validation of a batch's records.  Raises `Interrupted` if the request must first pause,
         so that other requests are served.
@@ -519,6 +519,8 @@ class ProduceTask:
         Raises `Refused` if the request has used up the work allowed to one request.  That happens only between batches,
         so each retry makes progress.
         """
+        if is_retry(header, leader.log.producers.get(header.producer_id)):
+            return  # It is not stored again. kafkajs repeats whole requests, whose retries would use up the work again.
         limits = self.broker.limits
         if self.work > limits.request_work_floor + limits.request_work_per_byte * self.pending.call.size:
             if walk_required(header, rules, now.wall):

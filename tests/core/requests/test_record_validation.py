@@ -8,7 +8,8 @@ from odradek.core.records import compress
 from odradek.core.records.batch import HEADER_BYTES, SNAPPY, ZSTD, parse
 from odradek.core.records.build import packed_again, with_packed
 from odradek.core.requests.produce.general import UNCHECKED
-from tests.support.exchanges import TS, batch, booted, create, fetch, produce, read_all
+from odradek.core.wire.produce import PartitionProduceData
+from tests.support.exchanges import TS, batch, booted, create, fetch, produce, production, read_all
 
 VALID = batch(b"a" * 100, b"b" * 100)
 HEADER, BODY = parse(VALID), VALID[HEADER_BYTES:]
@@ -79,6 +80,18 @@ def test_the_fast_path_refuses_a_batch_that_is_too_large_to_check():
     codes = [produce(client, "t", data).error_code for data in (VALID, batch(bytes(1000), compression=ZSTD), VALID)]
 
     assert codes == [0, ErrorCode.MESSAGE_TOO_LARGE, 0]
+
+
+def test_a_producer_that_repeats_a_whole_request_gets_further_each_time():
+    _, client = booted(limits=Limits(request_work_floor=0, request_work_per_byte=0, work_per_turn=100))
+    create(client, "t", partitions=3)
+    data = batch(*[b"v"] * 2000, compression=ZSTD, producer_id=0, producer_epoch=0, base_sequence=0)
+    request = production("t", data)
+    request.topic_data[0].partition_data = tuple(PartitionProduceData(index=index, records=data) for index in range(3))
+
+    responses = [client.request(request, 12).responses[0].partition_responses for _ in range(3)]
+
+    assert [sum(not result.error_code for result in results) for results in responses] == [1, 2, 3]
 
 
 def test_the_number_of_records_is_not_bounded_where_no_setting_needs_them():
