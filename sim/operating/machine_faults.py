@@ -34,6 +34,8 @@ WAIT_MS: Final = 40_000
 CLOCK_JUMP_WAIT_MS: Final = 12_000
 """The `clock.jump.wait.ms` of plans with these faults. It is short, so that a run also sees the deletions go on."""
 TRICKLE_BYTES_PER_S: Final = (1000, 4000)
+PROMPT_US: Final = 50_000
+"""The longest delay of a message with which no probe times out."""
 YEAR_MS: Final = 365 * 86_400_000
 
 
@@ -167,7 +169,9 @@ def returns_from_snapshot(episode: Episode) -> Program:
 
 
 def is_cloned(episode: Episode) -> Program:
-    """Start a second process on a copy of the disk, at another address. It must not take the node's registration."""
+    """Start a second process on a copy of the disk, at another address. It must not take the node's registration.
+
+    Some clones reach only their original, as when all disks are copied. Such a clone must find that one, and stop."""
     client, operator, host, endure = episode
     plan = attrs.evolve(host.plan, name=f"clone-{client.world.steps}")
     clone = Host(client.world, client.net, plan, operator.faults.plan.disk, Unwatched())
@@ -177,8 +181,18 @@ def is_cloned(episode: Episode) -> Program:
     clone.disk.restore(host.disk.snapshot())
     yield Sleep(between(client.rng, 1, 2000))
     registered = operator.evidence.image.brokers[NodeId(plan.node_id)].epoch
+    # The clone looks only once for its original, whose response must not be late.
+    is_prompt = client.net.delay_us[1] <= PROMPT_US and not client.net.machines.bytes_per_s
+    is_isolated = is_prompt and client.rng.random() < 0.5
+    for other in operator.hosts:
+        if is_isolated and other is not host:
+            client.net.block_new_connections((clone.name, other.name))
     clone.start()
     yield from endure()
+    if is_isolated:
+        if not (yield from wait_until(lambda: clone.halted is not None, WAIT_MS)):
+            raise Violation("CloneStops", f"a copy of {host.name} keeps running, although it reaches its original")
+        client.net.heal()
     if operator.evidence.image.brokers[NodeId(plan.node_id)].epoch != registered:
         raise Violation("LiveNodeStays", f"a second process has ended the registration of {host.name}")
     clone.kill()

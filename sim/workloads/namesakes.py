@@ -16,6 +16,10 @@ has no offset there.
 
 `NamesakeBeginsAbove`: the new topic's leader epoch is above that of the deleted one, so that running consumers rewind.
 With `emulate.kafka`, it is not.
+
+If offsets are overdue after a minute, a last client waits for that long. `MarksExpire`: the group that was reading a
+deleted topic then has no offset in a new one. `LargestFamilyGoesFirst`: the node keeps no more overdue groups than its
+limit, and newer groups of one family do not push out a stopped application.
 """
 
 from collections.abc import Generator
@@ -35,11 +39,12 @@ from odradek.sim.checkers import consumer_protocol
 from odradek.sim.checkers.model import NamedPartition
 from odradek.sim.clients import messages
 from odradek.sim.clients.admins import creation
-from odradek.sim.clients.client import RETRIABLE, Client, ClientOperation, Program
+from odradek.sim.clients.client import RETRIABLE, Client, ClientOperation, Program, Sleep
+from odradek.sim.clients.offset_commits import SWEPT_MS
 from odradek.sim.clients.scripted.members import ScriptedClassicMember
 from odradek.sim.clients.scripted.requests import topic_growth
 from odradek.sim.operating.acts import Operator
-from odradek.sim.plans.plan import ClientPlan, Plan, TopicPlan
+from odradek.sim.plans.plan import ClientPlan, Plan, TopicPlan, configured
 from odradek.sim.simulation import Simulation
 from odradek.sim.workloads.late_reader import LateReader
 from odradek.sim.world import Violation
@@ -61,11 +66,18 @@ REWIND_CHECKED: Final = "positions in deleted topics committed"
 READERS: Final = "namesake-readers"
 """A group whose only member runs while the topic is recreated."""
 OLD_POSITION: Final = 1_000
+MINUTE_MS: Final = 60_000
 WEEK_MINUTES: Final = 7 * 24 * 60
 SESSION_MS: Final = 6_000
 REJOIN_MS: Final = 5_000
 """How long an undisturbed cluster may take to make a member join again. The metadata must reach its coordinator."""
 REJOIN_CHECKED: Final = "idle members of recreated topics made to join again"
+RETENTION: Final = "offsets.retention.minutes"
+OVERDUE_LIMIT: Final = "offsets.retention.overdue.groups"
+OVERDUE_MAX: Final = 32
+"""More than the families of groups in any run, so that each family keeps its newest group."""
+STOPPED: Final = "stopped-application"
+OVERDUE_CHECKED: Final = "overdue groups and expired marks checked"
 
 BY_NAME: Final = 9
 BY_ID: Final = 10
@@ -83,7 +95,11 @@ def fits(plan: Plan) -> bool:
 
 
 def extend(plan: Plan, rng: Random) -> Plan:
-    """Add the client."""
+    """Add the client. Let a node with a short retention of offsets keep some overdue groups, unless another client
+    waits for its offsets to expire."""
+    awaits_expiry = any(other.kind == "committer" and not other.options.get("keeps_overdue") for other in plan.clients)
+    if RETENTION in plan.nodes[0].lives[0].config and not awaits_expiry:
+        plan = configured(plan, {OVERDUE_LIMIT: str(OVERDUE_MAX)}, {})
     gap_ms = plan.safety_ms // ROUNDS // 2
     options = {"grows": 1, "is_late": 1, "heartbeats": 1}
     client = ClientPlan(name=KIND, kind=KIND, start_ms=0, ops=ROUNDS, gap_ms=gap_ms, options=options)
@@ -97,12 +113,18 @@ def attach(run: Simulation) -> None:
         reader = LateReader(run.operator, TOPIC.name)
         run.watch.others.append(reader)
         run.final_programs["late-reader"] = reader.skip
+    config = run.plan.nodes[0].lives[0].config
+    keeps_overdue = config.get(RETENTION) == "1" and config.get(OVERDUE_LIMIT) == str(OVERDUE_MAX)
+    # With a mirror, a second cluster would have to run for that minute too.
+    if keeps_overdue and not run.plan.emulates_kafka and "mirror" not in run.plan.workloads:
+        program = partial(_outlast_retention, operator=run.operator, lasting=run.plan.topics[0])
+        run.last_programs.append(("overdue", program))
 
 
 def offsets_may_expire(plan: Plan) -> bool:
     """Return whether committed offsets may expire in a run. The week that `transactions` sets ends only by a jump of
     the clock. Without the setting, nodes keep even overdue offsets."""
-    minutes = plan.nodes[0].lives[0].config.get("offsets.retention.minutes")
+    minutes = plan.nodes[0].lives[0].config.get(RETENTION)
     return minutes is not None and (int(minutes) < WEEK_MINUTES or "wrong-clocks" in plan.workloads)
 
 
@@ -148,10 +170,41 @@ def _recreate(client: Client, operator: Operator, may_expire: bool) -> Program:
         member = (yield from _join(client, topic_id)) if joins else None
 
         yield client.gap()
-        topics = (DeleteTopicState(name=None, topic_id=topic_id),)
         while topic_id in operator.evidence.image.topics_by_id:
             deleted_epoch = _leader_epoch(operator, topic_id)
-            yield from _send_to_any_node(client, DeleteTopicsRequest(topics=topics, timeout_ms=PROPAGATION_MS))
+            yield from _delete(client, topic_id)
+
+
+def _outlast_retention(client: Client, operator: Operator, lasting: TopicPlan) -> Program:
+    """Leave a mark of the deleted topic and too many groups behind, and look at them when they are overdue."""
+    topic_id = yield from _create(client, operator)
+    yield from _commit(client, topic_id, 1)
+    while topic_id in operator.evidence.image.topics_by_id:
+        yield from _delete(client, topic_id)
+    lasting_id = operator.evidence.image.topics[lasting.name].topic_id
+    committed = []
+    for group in (STOPPED, *[f"job-{number}" for number in range(OVERDUE_MAX + 1)]):
+        if (yield from _commit(client, lasting_id, 0, messages.Membership(group, "", -1))):
+            committed.append(group)
+    for ms in (MINUTE_MS // 2, MINUTE_MS // 2, SWEPT_MS):
+        client.advances += 1  # The run gives up on a last client that does nothing for a minute.
+        yield Sleep(ms)
+
+    kept = []
+    for group in committed:
+        if (yield from _fetch(client, operator, lasting_id, (lasting.name, 0), group)) != NO_OFFSET:
+            kept.append(group)
+    if len(kept) > OVERDUE_MAX or (STOPPED in committed and STOPPED not in kept):
+        raise Violation("LargestFamilyGoesFirst", f"of the overdue groups {committed}, these have offsets: {kept}")
+    if TOPIC.name not in operator.evidence.image.topics:  # Otherwise a delayed request has created it meanwhile.
+        if (yield from _fetch(client, operator, (yield from _create(client, operator)))) != NO_OFFSET:
+            raise Violation("MarksExpire", f"{GROUP} has an offset in {TOPIC.name}, long after it has stopped reading")
+        client.world.count(OVERDUE_CHECKED)
+
+
+def _delete(client: Client, topic_id: TopicId) -> Program:
+    topics = (DeleteTopicState(name=None, topic_id=topic_id),)
+    yield from _send_to_any_node(client, DeleteTopicsRequest(topics=topics, timeout_ms=PROPAGATION_MS))
 
 
 def _leader_epoch(operator: Operator, topic_id: TopicId) -> int:

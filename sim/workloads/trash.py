@@ -28,7 +28,7 @@ from odradek.sim.clients.client import RETRIABLE, Client, ClientOperation, Progr
 from odradek.sim.clients.contents import codes
 from odradek.sim.clients.operators import alteration
 from odradek.sim.clients.producer import write_one
-from odradek.sim.operating.acts import REQUEST_MS, Operator
+from odradek.sim.operating.acts import REQUEST_MS, Operator, wait_until
 from odradek.sim.plans.plan import ClientPlan, Plan, TopicPlan, configured
 from odradek.sim.simulation import Simulation
 from odradek.sim.workloads.namesakes import BY_NAME, offsets_may_expire
@@ -42,6 +42,8 @@ MISTAKER: Final = "mistaker"
 SHORTENED: Final = TopicPlan(name="shortened", partitions=1, config=TOPIC.config | {"cleanup.policy": "delete"})
 STEADY: Final = TopicPlan(name="steadily-emptied", partitions=1, config=SHORTENED.config | {"retention.bytes": "0"})
 ROUNDS: Final = 5
+RETENTION_WAIT_MS: Final = 12_000
+"""Longer than the time between two checks of retention in any drawn plan."""
 RULE: Final = "RestoreIsComplete"
 RESTORED: Final = "partitions restored from the trash without a gap"
 FIRST_PARTITION: Final = (TOPIC.name, 0)
@@ -62,7 +64,9 @@ def extend(plan: Plan, rng: Random) -> Plan:
     faults = tuple(fault for fault in plan.faults if fault.kind not in ("full", "wipe"))
     plan = attrs.evolve(plan, faults=faults, dead=())
     client = ClientPlan(name=KIND, kind=KIND, start_ms=0, ops=ROUNDS, gap_ms=plan.safety_ms // ROUNDS // 3, options={})
-    clients = (*plan.clients, client, attrs.evolve(client, name=MISTAKER, kind=MISTAKER))
+    # After few rounds, nodes restart between the last mistake and the removal of its records.
+    mistaker = attrs.evolve(client, name=MISTAKER, kind=MISTAKER, ops=chosen(rng, (1, 2, ROUNDS)))
+    clients = (*plan.clients, client, mistaker)
     return attrs.evolve(configured(plan, {"log.trash.ms": str(10**12)}, {}), clients=clients)
 
 
@@ -73,6 +77,7 @@ def attach(run: Simulation) -> None:
     if not offsets_may_expire(run.plan):
         run.final_programs[f"{KIND}-last"] = offset.check
     run.programs[MISTAKER] = partial(_shorten_retention, operator=run.operator)
+    run.last_programs.insert(0, (f"{MISTAKER}-last", partial(_await_retention, operator=run.operator)))
     run.watch.others.append(mistaken_retention.MistakenRetention(run.watch.marks, SHORTENED.name, STEADY.name))
 
 
@@ -87,6 +92,18 @@ def _shorten_retention(client: Client, operator: Operator) -> Program:
                 yield from write_record(client, operator, (topic.name, 0), b"key")
             yield client.gap()
         yield from _read_expired(client, chosen(client.rng, client.nodes))
+
+
+def _await_retention(client: Client, operator: Operator) -> Program:
+    """Wait until the last mistake has removed records. A node that has restarted since then must still know that it was
+    one, and most runs would end before its first check of retention."""
+
+    def is_emptied() -> bool:
+        replicas = [host.node.broker.replicas.by_log.values() for host in operator.hosts if host.node and host.ready]
+        logs = [replica.log for own in replicas for replica in own if replica.name == SHORTENED.name]
+        return all(log.start == log.end or log.config.retention_ms < 0 for log in logs)
+
+    yield from wait_until(is_emptied, RETENTION_WAIT_MS)
 
 
 def _read_expired(client: Client, node: str) -> Program:
