@@ -35,9 +35,10 @@ VARIABLES
     holds,     \* <<epoch, member, offset>>: deliveries that have not ended
     pauses,    \* `running`: <<epoch, offset>> of paused records; `evicted`: the epochs that have dropped their views;
                \* `served`: <<offset, delivery count>> of the pauses that have ended, which only the invariant reads
-    accepted   \* the offsets from `stored.start` on whose acceptance a member was told
+    accepted,  \* the offsets from `stored.start` on whose acceptance a member was told
+    letters    \* the offsets whose dead letters are committed
 
-vars == <<stored, answers, views, over, sent, holds, pauses, accepted>>
+vars == <<stored, answers, views, over, sent, holds, pauses, accepted, letters>>
 
 \* The states of a record, by Kafka's numbers.  Done stands for both acknowledged and archived: a leader merges
 \* adjacent finished records, and so forgets how they ended, and their delivery counts.
@@ -79,7 +80,7 @@ Merged(s, w) ==
 Init ==
     /\ stored = [epoch |-> -1, start |-> 0, records |-> Nothing]
     /\ answers = Nothing /\ views = Nothing
-    /\ over = {} /\ sent = {} /\ holds = {} /\ accepted = {}
+    /\ over = {} /\ sent = {} /\ holds = {} /\ accepted = {} /\ letters = {}
     /\ pauses = [running |-> {}, evicted |-> {}, served |-> {}]
 
 -----------------------------------------------------------------------------
@@ -89,7 +90,7 @@ Read(e) ==
     /\ e > stored.epoch
     /\ stored' = [stored EXCEPT !.epoch = e]
     /\ answers' = With(answers, e, stored')
-    /\ UNCHANGED <<views, over, sent, holds, pauses, accepted>>
+    /\ UNCHANGED <<views, over, sent, holds, pauses, accepted, letters>>
 
 Store(w) ==
     /\ w \in sent  \* defensive: `Next` offers only these
@@ -97,7 +98,7 @@ Store(w) ==
     /\ stored' = [Merged(stored, w) EXCEPT !.epoch = stored.epoch]
     /\ answers' = With(answers, w.epoch, stored')
     /\ accepted' = {o \in accepted : o >= stored'.start}
-    /\ UNCHANGED <<views, over, sent, holds, pauses>>
+    /\ UNCHANGED <<views, over, sent, holds, pauses, letters>>
 
 -----------------------------------------------------------------------------
 \* A leader
@@ -111,7 +112,7 @@ Load(e) ==
     /\ LET retries == {o \in DOMAIN answers[e].records : answers[e].records[o].state = Available}
            again == IF e \in pauses.evicted \/ Bug = "unpaused" THEN {} ELSE Keys(e, Pausing(answers[e], retries))
        IN  pauses' = [pauses EXCEPT !.running = @ \cup again, !.evicted = @ \ {e}]
-    /\ UNCHANGED <<stored, answers, over, sent, holds, accepted>>
+    /\ UNCHANGED <<stored, answers, over, sent, holds, accepted, letters>>
 
 Put(e, offsets, state, more, m) ==
     LET v == views[e]
@@ -120,7 +121,7 @@ Put(e, offsets, state, more, m) ==
                    THEN [state |-> state, count |-> IF state = Done THEN 0 ELSE At(v, o).count + more, member |-> m]
                    ELSE v.records[o]]
     IN  /\ views' = [views EXCEPT ![e] = Tidy([start |-> v.start, records |-> put])]
-        /\ UNCHANGED <<stored, answers, over, sent, accepted>>
+        /\ UNCHANGED <<stored, answers, over, sent, accepted, letters>>
 
 Acquire(e, m, offsets) ==
     /\ All(views[e], offsets, Available)
@@ -133,7 +134,7 @@ Acquire(e, m, offsets) ==
 Resume(e, offsets) ==
     /\ pauses' = [pauses EXCEPT !.running = @ \ Keys(e, offsets),
                                 !.served = @ \cup {<<o, At(views[e], o).count>> : o \in offsets}]
-    /\ UNCHANGED <<stored, answers, views, over, sent, holds, accepted>>
+    /\ UNCHANGED <<stored, answers, views, over, sent, holds, accepted, letters>>
 
 \* There is no record to deliver at these offsets.
 Skip(e, offsets) ==
@@ -160,28 +161,33 @@ Release(e, m, offsets) ==
     LET spent == \E o \in offsets : At(views[e], o).count >= Limit
     IN  End(e, m, offsets, IF spent /\ Bug # "limit" THEN GivenUp ELSE Available)
 
-\* Their dead letters are written.
+\* The dead-letter topic takes the letters of these records.  Until it does, for however long, the records wait.
+WriteLetters(e, offsets) ==
+    /\ All(answers[e], offsets, Archiving)  \* defensive: else a record with a letter could still be accepted
+    /\ letters' = letters \cup offsets
+    /\ UNCHANGED <<stored, answers, views, over, sent, holds, pauses, accepted>>
+
 Archive(e, offsets) ==
     /\ All(views[e], offsets, Archiving)  \* defensive: a second time changes nothing
-    /\ All(answers[e], offsets, Archiving)  \* defensive: else a record with a letter could still be accepted
+    /\ offsets \subseteq letters
     /\ Put(e, offsets, Done, 0, "")
     /\ UNCHANGED <<holds, pauses>>
 
 Send(e, offsets) ==
     /\ sent' = sent \cup {Copy(e, offsets)}
-    /\ UNCHANGED <<stored, answers, views, over, holds, pauses, accepted>>
+    /\ UNCHANGED <<stored, answers, views, over, holds, pauses, accepted, letters>>
 
 Answer(e, offsets) ==
     /\ \A o \in offsets : Finished(IF Bug = "early" /\ e \in DOMAIN views THEN views[e] ELSE answers[e], o)
     /\ accepted' = accepted \cup {o \in offsets : o >= stored.start}
-    /\ UNCHANGED <<stored, answers, views, over, sent, holds, pauses>>
+    /\ UNCHANGED <<stored, answers, views, over, sent, holds, pauses, letters>>
 
 Others(e) == {p \in pauses.running : p[1] # e}
 
 Forget(e) ==
     /\ views' = Only(views, DOMAIN views \ {e})
     /\ holds' = {h \in holds : h[1] # e}
-    /\ UNCHANGED <<stored, answers, sent, accepted>>
+    /\ UNCHANGED <<stored, answers, sent, accepted, letters>>
 
 \* No session uses the view, and nothing that was sent can change the stored state any more.
 Evict(e) ==
@@ -199,7 +205,7 @@ Resign(e) == Forget(e) /\ over' = over \cup {e} /\ pauses' = [pauses EXCEPT !.ru
 Return(e) ==
     /\ over' = over \ {e}
     /\ sent' = {w \in sent : w.epoch # e}
-    /\ UNCHANGED <<stored, answers, views, holds, pauses, accepted>>
+    /\ UNCHANGED <<stored, answers, views, holds, pauses, accepted, letters>>
 
 Next ==
     \/ \E e \in Epochs : Read(e)
@@ -211,7 +217,7 @@ Next ==
         \/ \E offsets \in SUBSET Offsets : Send(e, offsets)
         \/ Evict(e) \/ Resign(e)
         \/ \E o \in Offsets :
-            \/ Skip(e, {o}) \/ Archive(e, {o})
+            \/ Skip(e, {o}) \/ WriteLetters(e, {o}) \/ Archive(e, {o})
             \/ \E m \in Members : Acquire(e, m, {o}) \/ Accept(e, m, {o}) \/ Reject(e, m, {o}) \/ Release(e, m, {o})
 
 Spec == Init /\ [][Next]_vars
@@ -239,6 +245,12 @@ Progress ==
 
 StoredNeverGoesBack == [][Progress]_vars
 
+LetterStep ==
+    \A e \in DOMAIN views \cap DOMAIN views' : \A o \in DOMAIN views[e].records :
+        views[e].records[o].state = Archiving /\ Finished(views'[e], o) => o \in letters
+
+NoLetterIsDropped == [][LetterStep]_vars
+
 -----------------------------------------------------------------------------
 (* Obligations: in a simulated run without faults, these actions may not stay enabled with these arguments for ms. *)
 
@@ -258,6 +270,7 @@ MustArchive == [ms |-> 45000, args |-> UNION {{<<e, {o}>> : o \in {p \in DOMAIN 
 (* Witnesses: the states and steps that the configurations must reach. *)
 
 Redelivered        == \E h \in holds : At(views[h[1]], h[3]).count > 1
+LetterWritten      == letters # {}
 LetterStored       == \E o \in Offsets : At(stored, o).state = Archiving
 AcceptedOutOfOrder == \E o \in accepted : o > stored.start /\ At(stored, o).state = Done
 

@@ -18,6 +18,7 @@ ACTIONS = (
     "Accept",
     "Reject",
     "Release",
+    "WriteLetters",
     "Archive",
     "Send",
     "Answer",

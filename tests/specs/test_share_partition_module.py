@@ -8,7 +8,7 @@ from tests.specs.searches import configs_of
 from tests.specs.test_consumer_group_module import HOME, configured
 
 COUNTS = {
-    "SharePartition": 192,
+    "SharePartition": 231,
     "SharePartition/backoff": 149,
     "SharePartition/default_backoff": 385,
     "SharePartition/failover": 897,

@@ -316,7 +316,7 @@ class DeadLetters:
         if self.omissions and not failure:
             self._report_omissions(out)
         for dead in self.batch:
-            partition.in_flight_records.archive(dead.offset, dead.offset + 1)
+            partition.in_flight_records.archive(dead.offset, dead.offset + 1, has_letters=not failure)
         self.batch = []
         partition.changed(now, out)
 

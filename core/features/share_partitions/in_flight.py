@@ -284,12 +284,12 @@ class InFlightRecords(SpanTable):
         self._coalesce(exhausted)
         return bool(exhausted)
 
-    def archive(self, first: Offset, after: Offset) -> None:
-        """Archive these ARCHIVING records, whose dead letters are written."""
+    def archive(self, first: Offset, after: Offset, *, has_letters: bool = True) -> None:
+        """Archive these ARCHIVING records, whose dead letters are written or were given up."""
         self._split(first, after)
         spans = self.within(first, after)
         for span in spans:
-            self._set(span, ARCHIVED, "Archive")
+            self._set(span, ARCHIVED, "Archive" if has_letters else "DropLetters")
         self._coalesce(spans)
 
     def next_archiving(self) -> list[StateRange]:

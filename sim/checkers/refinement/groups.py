@@ -63,7 +63,7 @@ WRITES: Final = (
 
 NOT_MODELLED: Final = ("TopicDeleted", "Row", "Consumer")
 """The actions that the group coordinator reports and the specification GroupClassic does not describe. After one of
-them, the group is no longer checked."""
+them, the group is no longer checked. The specification Namesakes describes deleted topics."""
 
 
 @lru_cache(maxsize=1)

@@ -8,6 +8,7 @@ the specification. Its variables get their values as follows:
     stored                      the state of the share coordinator after the last committed record
     accepted                    the acknowledgements that responses have confirmed to members
     answers, over, sent, holds  not observable: only the actions change them
+    letters                     likewise; with `emulate.kafka`, a dropped letter counts as written
     pauses                      likewise; a leader may pause a record more often than the specification requires
 
 The specification has one state for all finished records, because a leader merges adjacent ones. So this module checks
@@ -52,7 +53,7 @@ from odradek.specs.tla.values import Fn, Value, boolean, function
 
 BY_MEMBER: Final = ("Acquire", "Accept", "Reject", "Release")
 """The actions that have a member of the group among their arguments."""
-ARCHIVING_ACTIONS: Final = ("Reject", "Release", "Skip", "Archive")
+ARCHIVING_ACTIONS: Final = ("Reject", "Release", "Skip", "Archive", "DropLetters")
 """The actions after which a record is archived, if it is finished."""
 
 
@@ -205,13 +206,20 @@ class SharePartitions(Tie):
         labels, in_flight.labels = in_flight.labels or [], []
         if epoch in walk["over"]:
             labels.insert(0, ("Return",))
-        walk.take(
-            [_send_action(epoch, label[1]) if label[0] == "Send" else _action(epoch, *label) for label in labels], {}
-        )
+        walk.take([action for label in labels for action in self._actions(epoch, label)], {})
         walk.compare(epoch, {"views": _view(in_flight)})
         self._follow_outcomes(partition.key.partition, labels, in_flight)
         if partition.failure is not None:
             walk.take([("Evict" if partition.failure is ErrorCode.FENCED_STATE_EPOCH else "Resign", (epoch,))], {})
+
+    def _actions(self, epoch: int, label: tuple[Any, ...]) -> list[Label]:
+        """Return the actions for which a label of the leader in `epoch` stands."""
+        name, *arguments = label
+        if name == "Send":
+            return [_send_action(epoch, arguments[0])]
+        if name == "Archive" or (name == "DropLetters" and self.emulates_kafka):
+            return [_action(epoch, "WriteLetters", *arguments), _action(epoch, "Archive", *arguments)]
+        return [_action(epoch, "Archive" if name == "DropLetters" else name, *arguments)]
 
     def _follow_outcomes(self, index: int, labels: list[tuple[Any, ...]], in_flight: InFlightRecords) -> None:
         """Record how the labelled actions have finished records, and check the finished spans that they touch."""

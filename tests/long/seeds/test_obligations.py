@@ -141,7 +141,7 @@ OMISSIONS = {
     "SharePartition.MustArchive": (
         with_dead_letters,
         f"{SHARES}.dead_letters",
-        "partition.in_flight_records.archive(dead.offset, dead.offset + 1)",
+        "partition.in_flight_records.archive(dead.offset, dead.offset + 1, has_letters=not failure)",
         "return",
     ),
     "ElectedReplicaLeads": (
