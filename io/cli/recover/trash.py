@@ -114,6 +114,10 @@ def restore(argv: list[str]) -> int:
     output_option(parser)
     add_cluster_options(parser)
     args = parser.parse_args(argv)
+
+    def warn(text: str) -> None:
+        warn_harmless([text])
+
     with client(args) as connected:
         with missing.optional():  # The plan shows what cannot be restored.
             reports = trash.describe_trash(connected)
@@ -121,15 +125,18 @@ def restore(argv: list[str]) -> int:
         name = item.summary.topic if args.new_name is None else args.new_name
         if not name:
             raise ClientError("the topic needs a name: give it one with --as NAME")
+        partitions: Sequence[RestoredPartition]
         try:
             if item.is_expired_records:
                 from odradek.io.tools.backup.from_trash import restore_expired  # noqa: PLC0415 - start-up time
 
                 progress = Progress("restored", quiet=not sys.stderr.isatty()) if args.execute else None
-                partitions: Sequence[RestoredPartition] = restore_expired(connected, reports, item, name, progress)
+                partitions = restore_expired(
+                    connected, reports, item, name, progress, warn
+                )
             else:
                 request = trash.restore_request(reports, item, name, not args.execute)
-                partitions = trash.restore_topic(connected, request, args.force, lambda text: warn_harmless([text]))
+                partitions = trash.restore_topic(connected, request, args.force, warn)
         except trash.GroupsAreRunning as error:
             raise ClientError(f"{error}; --force restores it anyway") from error
         except ClientError as error:

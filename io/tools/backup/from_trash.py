@@ -2,13 +2,13 @@
 original at the same offsets, which begins with the records that the brokers have kept in their trash.
 
 The copy goes on through what the original still has. The marker of a transaction may be there, and without it the
-restored records of that transaction would count as aborted.
+restored records of that transaction would count as aborted. Consumer groups get their offsets in the copy too.
 
 Invariant: the original and the trash are only read. Each offset from the first one in the trash on is copied, or is
 reported in a gap.
 """
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 
 from odradek.core.controller.topics.restore import FORGOTTEN_SETTINGS
 from odradek.core.errors import ErrorCode
@@ -19,13 +19,17 @@ from odradek.core.wire.trash import DescribeTrashRequest, RestoredPartition, Tra
 from odradek.io.base.errors import Failed
 from odradek.io.base.reporting import Tally
 from odradek.io.base.runtime import monotonic
+from odradek.io.base.text import shown
 from odradek.io.client import Client, Topic, TopicPartition
 from odradek.io.client.admin import trash
 from odradek.io.client.admin.configs import TOPIC, describe_configs
+from odradek.io.client.admin.group_kinds import SHARE
+from odradek.io.client.admin.groups import Committed, commit, list_groups, read_commits
 from odradek.io.client.admin.mirrors import describe_mirrors
 from odradek.io.client.admin.offsets import EARLIEST, LATEST, offsets_at
 from odradek.io.client.errors import ClientError, check, is_denied
 from odradek.io.client.fetcher import Fetcher
+from odradek.io.client.tasks import together
 from odradek.io.tools.backup.appending import LogToPlace
 from odradek.io.tools.backup.placing import NewTopic, id_of, place_topics
 
@@ -124,13 +128,20 @@ class PartitionSource:
 
 
 def restore_expired(
-    client: Client, reports: Sequence[trash.BrokerTrash], item: trash.Item, name: str, progress: Tally | None
+    client: Client,
+    reports: Sequence[trash.BrokerTrash],
+    item: trash.Item,
+    name: str,
+    progress: Tally | None,
+    warn_harmless: Callable[[str], None],
 ) -> list[RestoredPartition]:
     """Restore an item with the reason `retention` as the topic `name`, which has no limit of retention. Without
     `progress`, only check and plan. An interrupted restore continues. Raises `Failed` and `ClientError`."""
     original = client.metadata().topics.get(item.summary.topic)
     if original is not None and original.id != bytes(item.summary.topic_id):
         original = None
+    # The offsets are read before the ends of the logs, so that none lies beyond the copy.
+    offsets = _offsets_of_stopped_groups(client, original, name, warn_harmless) if original else {}
     sources = _sources(client, reports, item, original)
     origin = f"trash/{item.topic_id_text}/{sum(source.start for source in sources)}"
     replicas = min(len(partition.replicas) for partition in original.partitions) if original else -1
@@ -143,6 +154,7 @@ def restore_expired(
         logs = [LogToPlace(TopicPartition(name, n), log.start, log.end, log.batches) for n, log in enumerate(sources)]
         place_topics(client, [NewTopic(name, replicas, settings, logs, origin)], progress)
         progress.end()
+        _commit_all(client, offsets)
     return [
         RestoredPartition(
             partition_index=number,
@@ -152,6 +164,31 @@ def restore_expired(
         )
         for number, source in enumerate(sources)
     ]
+
+
+def _offsets_of_stopped_groups(
+    client: Client, original: Topic, name: str, warn_harmless: Callable[[str], None]
+) -> dict[str, dict[TopicPartition, Committed]]:
+    """Return the offsets of consumer groups in the original, as offsets in the topic `name`. A group with members takes
+    no commit from outside, and goes on reading the original."""
+    partitions = [TopicPartition(original.name, state.number) for state in original.partitions]
+    states = {group.name: group.state for group in list_groups(client) if group.type.lower() != SHARE}
+    commits = together(states, lambda group: read_commits(client, group, partitions))
+    offsets = {}
+    for group, committed in commits.available("the offsets of group {}").items():
+        if committed and states[group] == "Empty":
+            offsets[group] = {TopicPartition(name, at.partition): value for at, value in committed.items()}
+        elif committed:
+            warn_harmless(f"group {shown(group)} has members, so it has offsets only in {original.name}")
+    return offsets
+
+
+def _commit_all(client: Client, offsets: Mapping[str, Mapping[TopicPartition, Committed]]) -> None:
+    def write(group: str) -> None:
+        positions = {at: committed.offset for at, committed in offsets[group].items()}
+        commit(client, group, positions, metadata={at: committed.metadata for at, committed in offsets[group].items()})
+
+    together(offsets, write).available("the restored offsets of group {}")
 
 
 def _sources(

@@ -4,6 +4,7 @@ import json
 import subprocess
 
 from odradek.io.client import Client, TopicPartition
+from odradek.io.client.admin.groups import committed_offsets
 from odradek.io.client.admin.trash import describe_trash
 from odradek.io.testing import Broker, Cluster
 from tests.support.waiting import wait_until
@@ -124,6 +125,7 @@ def test_a_mistaken_retention_is_undone_without_the_broker_that_has_led():
             end(60)
         before = records("orders")
         assert len(before) == 5
+        odradek(cluster, "group reset-offsets billing --topic orders:0 --to 8 --execute")
 
         assert "trash restore" in odradek(cluster, "topic alter orders -c retention.bytes=1").stderr
         with Client(cluster.bootstrap_servers) as client:
@@ -135,4 +137,6 @@ def test_a_mistaken_retention_is_undone_without_the_broker_that_has_led():
         odradek(cluster, "trash restore orders --as whole --execute")
 
         assert records("whole") == [record | {"topic": "whole"} for record in before]
+        with Client(cluster.bootstrap_servers) as client:
+            assert committed_offsets(client, "billing") == {TopicPartition(name, 0): 8 for name in ("orders", "whole")}
         assert "exists" in odradek(cluster, "trash restore orders --as whole --execute", code=1).stderr
