@@ -131,9 +131,7 @@ def restore(argv: list[str]) -> int:
                 from odradek.io.tools.backup.from_trash import restore_expired  # noqa: PLC0415 - start-up time
 
                 progress = Progress("restored", quiet=not sys.stderr.isatty()) if args.execute else None
-                partitions = restore_expired(
-                    connected, reports, item, name, progress, warn
-                )
+                partitions = restore_expired(connected, reports, item, name, progress, warn)
             else:
                 request = trash.restore_request(reports, item, name, not args.execute)
                 partitions = trash.restore_topic(connected, request, args.force, warn)
