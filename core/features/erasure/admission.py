@@ -45,7 +45,8 @@ def checked_goal(leader: Leader, request: EraseRecordsRequest) -> ErasureGoal:
 
 
 def _may_have_epoch(log: Log, first: Offset, end: Offset, epoch: int) -> bool:
-    """Whether the log has these offsets in this leader epoch. It forgets the epochs before its start."""
+    """Whether the log has these offsets in this leader epoch. It forgets the epochs before its local start. A wrong
+    epoch there only erases nothing."""
     if end <= log.start:
         return True
     return end <= log.end and log.epochs.at(max(first, log.start)) == epoch == log.epochs.at(end - 1)

@@ -139,11 +139,6 @@ def _check_topic(view: View, partition: TopicPartition, goal: ErasureGoal) -> No
         raise Refused(ErrorCode.INVALID_TOPIC_EXCEPTION, f"Topic '{name}' is internal, so it cannot be erased from.")
     check_deletion(view, name, "erase records from it")
     config = topic_config(view.image.settings(TOPIC_RESOURCE, name), view.config)
-    if config.remote_storage_enable or partition in view.image.tiers:
-        raise Refused(
-            ErrorCode.POLICY_VIOLATION,
-            f"Topic '{name}' is tiered, so its records may be in uploaded segments, which cannot be erased from.",
-        )
     is_compacted = "compact" in config.cleanup_policy
     if is_compacted and goal.ranges:
         raise Refused(

@@ -2,6 +2,7 @@
 
 from typing import NamedTuple
 
+from odradek.core.types import Offset
 from odradek.core.wire.erasure import ObstacleKind
 
 
@@ -16,3 +17,9 @@ class Obstacle(NamedTuple):
 def working(explanation: str) -> Obstacle:
     """Return an obstacle that the broker overcomes by itself."""
     return Obstacle(ObstacleKind.WORKING, explanation)
+
+
+def unreadable(first: Offset, end: Offset) -> Obstacle:
+    """Return the obstacle of a batch that must lose some of its records, and cannot be unpacked."""
+    explanation = f"cannot unpack the batch at the offsets {first} to {end - 1}, so all of it must be erased"
+    return Obstacle(ObstacleKind.UNREADABLE, explanation)

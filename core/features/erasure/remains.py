@@ -6,7 +6,6 @@
 | replaced and deleted segments | their removal, which then does not wait for `file.delete.delay.ms` |
 | the outputs of a pass in flight | the end of the pass |
 | the commit journal and its predecessors | a new journal, and the removal of the old ones |
-| the cache of a tier that has ended | the cleaner of that cache |
 
 Invariant: a file counts until its removal is durable.
 """
@@ -76,6 +75,4 @@ class OlderFiles:
         oldest_journal = min([committer.recorder.journal_id, *committer.erasure.old_journals.values()])
         if oldest_journal < self._first_clean_journal:
             return working("is replacing its commit journal")
-        if broker.config.remote_storage_url and broker.features.remote_storage().caches_ended_tier(self._partition):
-            return Obstacle(ObstacleKind.BUCKET, "has cached segments from the time when the topic was tiered")
         return None

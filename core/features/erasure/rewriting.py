@@ -8,6 +8,8 @@ job names.
 """
 
 from bisect import bisect_right
+from collections.abc import Iterable
+from itertools import chain
 from operator import attrgetter
 from typing import NamedTuple
 
@@ -44,46 +46,45 @@ class ErasureJob(NamedTuple):
 
 def erase(job: ErasureJob, files: CleaningFiles) -> CleaningResult:
     """Run one job. The result has no output if nothing in the segment can be erased."""
+    assert job.purged_before <= job.start
+    eraser = BatchEraser(job.ranges, job.purged_before, job.unpacked_bytes_max)
     try:
-        return ErasurePass(job, files).run()
+        result = _rewritten(job, files, eraser)
     except DamagedInput as damage:
         return CleaningResult(damage=str(damage))
+    unreadable = eraser.unreadable
+    return result._replace(unreadable=len(unreadable), first_unreadable=min(unreadable.items(), default=None))
 
 
-class ErasurePass:
-    """The state of one pass."""
+def _rewritten(job: ErasureJob, files: CleaningFiles, eraser: BatchEraser) -> CleaningResult:
+    [(file, summary)] = job.inputs
+    # A replica looks again after each restart, and a follower may have copied thinned batches. They write nothing.
+    if all(eraser.thinned(header, batch) is None for header, batch in batches(files, job, file, summary)):
+        return CleaningResult()
+    outputs = Outputs(files, job)
+    removed = 0
+    for header, batch in batches(files, job, file, summary):
+        thinned, count = eraser.thinned(header, batch) or (batch, 0)
+        outputs.put(thinned)
+        removed += count
+    outputs.finish()
+    return CleaningResult(outputs=tuple(outputs.finished), removed=removed)
 
-    def __init__(self, job: ErasureJob, files: CleaningFiles) -> None:
-        assert job.purged_before <= job.start
-        self._job = job
-        self._files = files
-        self._purged = union([OffsetInterval(0, job.purged_before)])
+
+class BatchEraser:
+    """Takes the records of an erasure out of batches, of a local segment or of an uploaded one (`RecordEraser`)."""
+
+    def __init__(self, ranges: Iterable[ErasedRange], purged_before: Offset, unpacked_bytes_max: int) -> None:
+        self.purged_before = purged_before
+        self._unpacked_bytes_max = unpacked_bytes_max
+        self._purged = union([OffsetInterval(0, purged_before)])
         by_epoch: dict[int, list[OffsetInterval]] = {}
-        for first, end, epoch in job.ranges:
+        for first, end, epoch in ranges:
             by_epoch.setdefault(epoch, [*self._purged]).append(OffsetInterval(first, end))
         self._offsets_by_epoch = {epoch: union(ranges) for epoch, ranges in by_epoch.items()}
-        self._unreadable: dict[Offset, Offset] = {}
+        self.offsets = union(chain(self._purged, *self._offsets_by_epoch.values()))
+        self.unreadable: dict[Offset, Offset] = {}
         """The end of each batch, by its base offset, that must lose some of its records and cannot be unpacked."""
-
-    def run(self) -> CleaningResult:
-        job, files = self._job, self._files
-        [(file, summary)] = job.inputs
-        # A replica looks again after each restart, and a follower may have copied thinned batches. They write nothing.
-        if all(self._thinned(header, batch) is None for header, batch in batches(files, job, file, summary)):
-            return self._result()
-        outputs = Outputs(files, job)
-        removed = 0
-        for header, batch in batches(files, job, file, summary):
-            thinned, count = self._thinned(header, batch) or (batch, 0)
-            outputs.put(thinned)
-            removed += count
-        outputs.finish()
-        return self._result()._replace(outputs=tuple(outputs.finished), removed=removed)
-
-    def _result(self) -> CleaningResult:
-        return CleaningResult(
-            unreadable=len(self._unreadable), first_unreadable=min(self._unreadable.items(), default=None)
-        )
 
     def _erased_offsets(self, header: Header) -> OffsetSet:
         offsets = self._offsets_by_epoch.get(header.leader_epoch, self._purged)
@@ -91,18 +92,18 @@ class ErasurePass:
         end = bisect_right(offsets, header.last_offset, key=attrgetter("first"))
         return between(offsets[first:end], header.base_offset, header.next_offset) if first < end else ()
 
-    def _thinned(self, header: Header, batch: memoryview) -> tuple[Buffer, int] | None:
+    def thinned(self, header: Header, batch: memoryview) -> tuple[Buffer, int] | None:
         """Return the batch without its erased records, and their number; None if it stays as it is."""
         if header.is_control or not header.count or not (erased := self._erased_offsets(header)):
             return None
         if erased == ((header.base_offset, header.next_offset),):  # This also works for an unreadable batch.
             return thin.emptied(header, header.has_delete_horizon), header.count
         try:
-            body = bytes(body_of(batch, header, decompressed_bytes_max=self._job.unpacked_bytes_max))
+            body = bytes(body_of(batch, header, decompressed_bytes_max=self._unpacked_bytes_max))
             record_keys(body, header.count)  # `thin.thinned` needs a body that this has accepted.
             stays = _staying_records(header, body, erased)
         except Refused:
-            self._unreadable[header.base_offset] = header.next_offset
+            self.unreadable[header.base_offset] = header.next_offset
             return None
         gone = stays.count(0)
         if gone == header.count:

@@ -13,7 +13,7 @@ from odradek.core.base.backoff import ExponentialBackoff
 from odradek.core.base.machine import Out
 from odradek.core.base.offset_ranges import OffsetInterval, OffsetSet, between, union
 from odradek.core.controller.state.erasure_records import PendingErasure
-from odradek.core.features.erasure.obstacle import Obstacle, working
+from odradek.core.features.erasure.obstacle import Obstacle, unreadable, working
 from odradek.core.features.erasure.ports import ErasureServices
 from odradek.core.features.erasure.rewriting import ErasureJob
 from odradek.core.log.partition.log import Log
@@ -182,9 +182,7 @@ class Thinning:
             return
         self._failures = 0
         if result.first_unreadable is not None and result.first_unreadable[0] < self.end:
-            first, end = result.first_unreadable
-            explanation = f"cannot unpack the batch at the offsets {first} to {end - 1}, so all of it must be erased"
-            self._unreadable = Obstacle(ObstacleKind.UNREADABLE, explanation)
+            self._unreadable = unreadable(*result.first_unreadable)
         if self._must_compact:
             self._must_compact = result.clean_end <= self._pending.tombstone_offset  # The key map may have been full.
         else:

@@ -11,12 +11,13 @@ from odradek.core.controller.state.erasure_records import NO_ERASURES, ErasureSt
 from odradek.core.controller.state.image import PartitionImage
 from odradek.core.features.erasure.admission import is_unreachable
 from odradek.core.features.erasure.controller import record_for_report, unreported_brokers
-from odradek.core.features.erasure.obstacle import Obstacle, working
+from odradek.core.features.erasure.obstacle import Obstacle, unreadable, working
 from odradek.core.features.erasure.ports import ErasureServices
 from odradek.core.features.erasure.remains import IN_TRASH, REMOVING, OlderFiles, trash_entries
+from odradek.core.features.erasure.rewriting import BatchEraser
 from odradek.core.features.erasure.stamps import Stamps
 from odradek.core.features.erasure.thinning import Thinning
-from odradek.core.kernel.features import BucketSearch
+from odradek.core.kernel.features import BucketErasure
 from odradek.core.log.partition.log import Log
 from odradek.core.log.store import log_name
 from odradek.core.replica.follower import Follower
@@ -27,9 +28,6 @@ from odradek.core.wire.erasure import ErasureReport, ObstacleKind
 BROUGHT_BACK: Final = "a log that is older than an erasure leads, so erased records may be back: erase them again"
 
 OUTDATED: Final = Obstacle(ObstacleKind.RESTORED, "has a log from before an earlier erasure, and must copy it again")
-IN_BUCKET: Final = Obstacle(
-    ObstacleKind.BUCKET, "waits until the bucket has no older copy of the log, and no segment of an earlier tier"
-)
 
 
 class ErasureWatch:
@@ -49,7 +47,11 @@ class ErasureWatch:
         self._clean_state: tuple[object, ...] | None = None
         """What must stay the same for `_remains` and `_bucket` to prove something."""
         self._remains: OlderFiles | None = None
-        self._bucket: BucketSearch | None = None
+        self._bucket: BucketErasure | None = None
+        self._bucket_role: tuple[int, Leader | None] | None = None
+        """The leader epoch for which `_bucket` holds, and this broker's replica if that leads."""
+        self._eraser: BatchEraser | None = None
+        """What the leader erases from uploaded segments."""
 
     @property
     def _erasures(self) -> PartitionErasures:
@@ -158,15 +160,29 @@ class ErasureWatch:
 
         self._clean_state = clean_state
         self._remains = self._remains or OlderFiles(broker, self._partition, now)
-        return self._remains.obstacle(now) or self._search_bucket(replica, now, out)
+        return self._remains.obstacle(now) or self._erase_in_bucket(replica, state, now, out)
 
-    def _search_bucket(self, replica: Leader | Follower | None, now: Now, out: Out) -> Obstacle | None:
-        if self._bucket is not None and self._bucket.leader is not replica:
-            self._forget_bucket()  # Another leader may have stored copies meanwhile.
-        if not isinstance(replica, Leader) or not self._broker.config.remote_storage_url:
+    def _erase_in_bucket(
+        self, replica: Leader | Follower | None, state: PartitionImage, now: Now, out: Out
+    ) -> Obstacle | None:
+        broker, pending = self._broker, self._erasures.pending
+        leader = replica if isinstance(replica, Leader) else None
+        if self._bucket_role != (state.leader_epoch, leader):
+            self._forget_bucket()  # Another leader may have stored objects meanwhile.
+        # A leader without a store must not report for uploaded records. It waits, and says why.
+        if not broker.config.remote_storage_url and (leader is None or leader.log.tier is None):
             return None
-        self._bucket = self._bucket or self._broker.features.remote_storage().search_older_objects(replica)
-        return None if self._bucket.has_found_none(now, out) else IN_BUCKET
+        if self._bucket is None:
+            if leader is not None:
+                self._eraser = BatchEraser(pending.ranges, pending.purged_before, broker.limits.decompressed_bytes_max)
+            elif not self._has_leader_reported(state):
+                return _waiting_for_leader(state)
+            self._bucket_role = (state.leader_epoch, leader)
+            self._bucket = broker.features.remote_storage().erase(self._partition, self._eraser)
+        if self._eraser is not None and self._eraser.unreadable:
+            return unreadable(*min(self._eraser.unreadable.items()))
+        explanation = self._bucket.obstacle(now, out)
+        return Obstacle(ObstacleKind.BUCKET, explanation) if explanation else None
 
     def _forget_remains(self) -> None:
         self._clean_state = self._remains = None
@@ -175,17 +191,21 @@ class ErasureWatch:
     def _forget_bucket(self) -> None:
         if self._bucket is not None:
             self._bucket.cancel()
-            self._bucket = None
+            self._bucket = self._eraser = None
 
     def _wait_for_turn(self, replica: Leader | Follower | None, state: PartitionImage) -> Obstacle | None:
         """Return None if a broker that has no record of the erasure can get none either, and has stored its stamp."""
-        if state.leader < 0:
-            return Obstacle(ObstacleKind.NO_LEADER, "waits until the partition has a leader")
-        if not isinstance(replica, Leader) and not self._has_leader_reported(state):
-            return working(f"waits for the leader, broker {state.leader}")
+        if state.leader < 0 or not (isinstance(replica, Leader) or self._has_leader_reported(state)):
+            return _waiting_for_leader(state)
         # A response that the leader has sent before its pass may still be on its way.
         if replica is not None and replica.log.end < self._awaited_end(replica, state):
             return Obstacle(ObstacleKind.BEHIND, f"has copied the log only up to offset {replica.log.end}")
         if not self._stamps.raise_to(self._partition, ErasureStamp(state.leader_epoch, self._erasures.number)):
             return working("is storing that it has no erased records")
         return None
+
+
+def _waiting_for_leader(state: PartitionImage) -> Obstacle:
+    if state.leader < 0:
+        return Obstacle(ObstacleKind.NO_LEADER, "waits until the partition has a leader")
+    return working(f"waits for the leader, broker {state.leader}")

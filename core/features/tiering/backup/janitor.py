@@ -23,7 +23,7 @@ from odradek.core.base.machine import Out
 from odradek.core.controller.state.image import Image
 from odradek.core.effects import DeleteObject, ListObjects
 from odradek.core.events import ObjectFailed
-from odradek.core.features.tiering.bucket.listing import LISTED_MAX, NameRange
+from odradek.core.features.tiering.bucket.listing import LISTED_MAX, NameRange, tiers_range
 from odradek.core.features.tiering.bucket.store_requests import Completion, StoreRequests
 from odradek.core.features.tiering.caching.pages import TierPages
 from odradek.core.features.tiering.layout import names
@@ -48,13 +48,18 @@ class Horizon(NamedTuple):
     tiers: Mapping[TopicPartition, Tier]
     ended: frozenset[tuple[TopicPartition, int]]
     """The partition and the generation of each tier that has ended for good."""
+    erasing: tuple[TopicPartition, ...]
+    """The partitions that have or had a tier, and a pending erasure. That waits for all their garbage, which may lie
+    anywhere in their folders."""
     timeline: Timeline
     """The horizon holds only while the broker has this timeline."""
 
     @staticmethod
     def of(image: Image, applied: Offset, timeline: Timeline) -> Horizon:
         ended = frozenset(key for key in image.ended_tiers if key[0].topic_id not in image.trash)
-        return Horizon(applied, dict(image.tiers), ended, timeline)
+        pending = {partition for partition, erasures in image.erasures.items() if erasures.is_pending}
+        erasing = pending and pending & {*image.tiers, *(partition for partition, _ in ended)}
+        return Horizon(applied, dict(image.tiers), ended, tuple(sorted(erasing)), timeline)
 
 
 class Janitor:
@@ -139,6 +144,7 @@ class Janitor:
         self._ranges += [
             NameRange(names.folder_of(incarnation, *key)) for key in sorted(horizon.ended - previous.ended)
         ]
+        self._ranges += [tiers_range(incarnation, partition) for partition in horizon.erasing]
         for folder, tier in self._tiers.items():
             old = before.get(folder, tier if is_first else Tier(tier.generation, 0, 0, 0))
             if tier != old:

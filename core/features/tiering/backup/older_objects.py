@@ -1,80 +1,124 @@
-"""This module searches the bucket for objects that may have records which a leader has erased from its log.
+"""This module searches the bucket for objects that may have the records of an erasure, until they are gone.
 
-Those are the earlier copies of a compacted log, and the segments of a tier that has ended. `BackupWriter` and the
-janitor delete them in their usual way. A tier that has begun since the request has only thinned batches
-(`Log.has_records_to_erase`).
+Those are the earlier copies of a compacted log, the segments of a tier that has ended, and the garbage of a tier from
+which the records have been taken. `BackupWriter` and the janitor delete them. A tier that begins during the search has
+only thinned batches (`Log.has_records_to_erase`).
+
+Invariant: no such object has a name before `_ranges[0].after`. The search judges by the tier with which it began, so it
+does not wait for the segments that retention deletes meanwhile.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections import deque
 from typing import TYPE_CHECKING, Final
 
 from odradek.core.base.machine import Out
-from odradek.core.features.tiering.bucket.listing import Listing, ListingPage, NameRange
-from odradek.core.features.tiering.bucket.store_requests import StoreRequests
+from odradek.core.effects import ListObjects
+from odradek.core.events import ObjectFailed
+from odradek.core.features.tiering.bucket.listing import LISTED_MAX, NameRange, tiers_range
+from odradek.core.features.tiering.bucket.store_requests import Completion, StoreRequests
+from odradek.core.features.tiering.caching.downloads import DownloadQueue
+from odradek.core.features.tiering.caching.pages import TierPages
 from odradek.core.features.tiering.layout import backup_objects, names
 from odradek.core.features.tiering.layout.backup_objects import WriterStamp
-from odradek.core.replica.leader import Leader
-from odradek.core.types import MS, Instant, Now
+from odradek.core.log.partition.tier import Awaited
+from odradek.core.types import MS, Instant, Now, TopicPartition
 
 if TYPE_CHECKING:
     from odradek.core.features.tiering.ports import TieringServices
 
 PAUSE_MS: Final = 5_000
-"""The pause after a search that has found an object."""
+"""The pause after the search has found an object, or a request has failed."""
 
 
 class OlderObjects:
-    """The search for one partition (see `BucketSearch`). Copies with a stamp above `last_stamp` are from the thinned
-    log."""
+    """The search for one partition. Copies with a stamp above `last_stamp` are from the thinned log. Without a stamp,
+    copies are not searched."""
 
     def __init__(
-        self, broker: TieringServices, store_requests: StoreRequests, leader: Leader, last_stamp: WriterStamp
+        self,
+        broker: TieringServices,
+        store_requests: StoreRequests,
+        partition: TopicPartition,
+        last_stamp: WriterStamp | None,
     ) -> None:
+        image = broker.metadata.image
         self._broker = broker
         self._store_requests = store_requests
-        self.leader = leader
+        self._partition = partition
         self._last_stamp = last_stamp
-        self._listing: Listing | None = None
-        self._has_found_some = False
-        self._is_complete = False
-        self._next_at: Instant = 0
+        self._tier = image.tiers.get(partition)
+        self._pages = TierPages(DownloadQueue(broker, store_requests, 1), on_loss=None)
+        self._ranges: deque[NameRange] = deque()
+        """What remains to be searched. Without an incarnation, the cluster has stored nothing."""
+        if image.incarnation:
+            self._ranges.append(tiers_range(image.incarnation, partition))
+        if image.incarnation and last_stamp is not None:
+            folder = backup_objects.folder_of(image.incarnation)
+            self._ranges.append(NameRange(f"{folder}/{backup_objects.subject_of(partition)}"))
+        self._listed: deque[str] = deque()
+        self._is_last_page = False
+        self._next_at: Instant | None = 0
+        """When the search goes on; None while it waits for a response."""
+        self._is_cancelled = False
 
     def has_found_none(self, now: Now, out: Out) -> bool:
-        """Return whether a search has found no such object. Otherwise begin the next one, if it is due."""
-        incarnation = self._broker.metadata.image.incarnation
-        if self._is_complete or not incarnation:  # Without an incarnation, the cluster has stored nothing.
-            return True
-        if self._listing is None and now.mono >= self._next_at:
-            self._has_found_some = False
-            folder = f"{backup_objects.folder_of(incarnation)}/{backup_objects.subject_of(self.leader.partition)}"
-            self._list(NameRange(folder), self._list_tiers, now, out)
-        return False
+        """Return whether the search is complete. Otherwise continue it, if that is due."""
+        if self._next_at is not None and now.mono >= self._next_at:
+            self._list(now, out)
+        return not self._ranges
 
     def cancel(self) -> None:
         """Send no further request."""
-        if self._listing is not None:
-            self._listing.cancel()
+        self._is_cancelled = True
 
-    def _list(self, name_range: NameRange, then: Callable[[Now, Out], None], now: Now, out: Out) -> None:
-        self._listing = Listing(self._broker, self._store_requests, name_range, self._take, then)
-        self._listing.request_page(now, out)
+    def _list(self, now: Now, out: Out) -> None:
+        self._next_at = None
+        if self._ranges:
+            folder, after, _ = self._ranges[0]
+            request = ListObjects(folder.rstrip("/"), after, LISTED_MAX, None)
+            self._store_requests.send_request(request, self._got_list, now, out)
 
-    def _list_tiers(self, now: Now, out: Out) -> None:
-        incarnation = self._broker.metadata.image.incarnation
-        prefix = names.tiers_of(incarnation, self.leader.partition)
-        self._list(NameRange(names.logs_of(incarnation), after=prefix, before=f"{prefix}~"), self._finish, now, out)
+    def _got_list(self, event: Completion, now: Now, out: Out) -> None:
+        if isinstance(event, ObjectFailed):
+            self._next_at = now.mono + PAUSE_MS * MS
+            return
+        self._listed = deque(name for name, _ in event.value if name < self._ranges[0].before)
+        self._is_last_page = len(self._listed) < LISTED_MAX
+        self.arrived(now, out)
 
-    def _take(self, page: ListingPage, now: Now) -> None:
-        tier = self._broker.metadata.image.tiers.get(self.leader.partition)
-        for text, _ in page:
-            if (copy := backup_objects.parse_name(text)) is not None:
-                self._has_found_some |= copy.stamp <= self._last_stamp
-            elif (upload := names.parse_name(text)) is not None and upload.is_part:
-                self._has_found_some |= tier is None or upload.generation != tier.generation
+    def arrived(self, now: Now, out: Out) -> None:
+        """Pass over the listed names, up to the first that may have the records."""
+        if self._is_cancelled:
+            return
+        try:
+            while self._listed and not self._is_older(self._listed[0]):
+                self._ranges[0] = self._ranges[0]._replace(after=self._listed.popleft())
+        except Awaited as awaited:
+            if not awaited.download.failure:
+                awaited.wait(self)
+                return
+            if awaited.download.broken:  # The janitor removes replaced manifests, and the pages of deleted segments.
+                self._tier = self._broker.metadata.image.tiers.get(self._partition)
+        if self._listed:
+            self._next_at = now.mono + PAUSE_MS * MS
+            return
+        if self._is_last_page:
+            self._ranges.popleft()
+        self._list(now, out)
 
-    def _finish(self, now: Now, out: Out) -> None:
-        self._listing = None
-        self._is_complete = not self._has_found_some
-        self._next_at = now.mono + PAUSE_MS * MS
+    def _is_older(self, text: str) -> bool:
+        """Whether an object may have the records. Raises `Awaited`."""
+        if (copy := backup_objects.parse_name(text)) is not None:
+            return self._last_stamp is not None and copy.stamp <= self._last_stamp
+        name, tier = names.parse_name(text), self._tier
+        if name is None or not name.is_part:
+            return False
+        current = self._broker.metadata.image.tiers.get(self._partition)
+        if current is None or name.generation != current.generation:
+            return True
+        if tier is None or name.generation != tier.generation or name.number > tier.number:
+            return False
+        segment = self._pages.first(tier, max(name.offset, tier.start))
+        return segment is None or segment.name(name.folder, name.kind) != text

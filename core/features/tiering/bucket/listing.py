@@ -10,8 +10,9 @@ from odradek.core.base.machine import Out
 from odradek.core.effects import ListObjects
 from odradek.core.events import ObjectFailed
 from odradek.core.features.tiering.bucket.store_requests import Completion, StoreRequests
+from odradek.core.features.tiering.layout import names
 from odradek.core.features.tiering.ports import TieringServices
-from odradek.core.types import MS, Now
+from odradek.core.types import MS, Now, TopicPartition
 
 LISTED_MAX: Final = 250
 BACKOFF: Final = ExponentialBackoff(first_ms=200, max_ms=2000)
@@ -28,6 +29,12 @@ class NameRange(NamedTuple):
     before: str = "~"
 
 
+def tiers_range(incarnation: bytes, partition: TopicPartition) -> NameRange:
+    """Return the range of a partition's uploaded objects, in all its generations."""
+    prefix = names.tiers_of(incarnation, partition)
+    return NameRange(names.logs_of(incarnation), after=prefix, before=f"{prefix}~")
+
+
 class Listing:
     """One pass over a range of names. `take` gets each page, and may return a name up to which the listing is to skip.
     `then` is called after the last page."""
@@ -36,13 +43,13 @@ class Listing:
         self,
         broker: TieringServices,
         store_requests: StoreRequests,
-        names: NameRange,
+        name_range: NameRange,
         take: Callable[[ListingPage, Now], str | None],
         then: Callable[[Now, Out], None],
     ) -> None:
         self._broker = broker
         self._store_requests = store_requests
-        self._remaining = names
+        self._remaining = name_range
         self._take = take
         self._then = then
         self._retry_ms = BACKOFF.first_ms

@@ -32,7 +32,7 @@ from odradek.core.features.tiering.layout import names
 from odradek.core.features.tiering.layout.formats import check_chunk
 from odradek.core.log.partition.tier import CACHE, Awaited
 from odradek.core.records.batch import LENGTH_OVERHEAD, header_fields
-from odradek.core.types import MS, Buffer, FileName, Instant, Now, TopicId
+from odradek.core.types import MS, Buffer, FileName, Instant, Now, TopicId, TopicPartition
 
 if TYPE_CHECKING:
     from odradek.core.features.tiering.ports import TieringServices
@@ -99,7 +99,7 @@ class ChunkCache:
 
     __slots__ = (
         "_broker", "_chunks", "_dropped", "_files", "_memory", "_read_to_end", "_read_to_end_bytes", "_reserved",
-        "_reserved_until", "_run", "_writing", "by_file", "bytes", "downloads",
+        "_reserved_until", "_run", "_writing", "by_file", "bytes", "downloads", "removals",
     )  # fmt: skip
 
     def __init__(self, broker: TieringServices, store_requests: StoreRequests, on_loss: OnLoss) -> None:
@@ -110,6 +110,8 @@ class ChunkCache:
         self._chunks: dict[ByteRange, CachedChunk] = {}
         self.by_file: dict[FileName, CachedChunk] = {}
         self._writing: dict[int, tuple[ChunkDownload, CachedChunk]] = {}
+        self.removals: set[int] = set()
+        """The tickets of the removals of files that are not durable yet."""
         self._read_to_end: dict[CachedChunk, None] = {}
         """The cached chunks that were read to their end, oldest first."""
         self._read_to_end_bytes = 0
@@ -136,6 +138,11 @@ class ChunkCache:
     def topic_deleted(self, topic_id: TopicId, out: Out) -> None:
         """Evict the chunks of a deleted topic, so that its erasure finds none of its records here."""
         for chunk in [chunk for chunk in self._chunks.values() if chunk.topic_id == topic_id]:
+            self.drop(chunk, out)
+
+    def evict(self, partition: TopicPartition, out: Out) -> None:
+        """Evict the chunks of a partition."""
+        for chunk in [chunk for chunk in self._chunks.values() if names.partition_in(chunk.key[0]) == partition]:
             self.drop(chunk, out)
 
     def remove_leftovers(self, out: Out) -> None:
@@ -222,6 +229,7 @@ class ChunkCache:
     def write_done(self, ticket: int, now: Now, out: Out) -> None:
         """Handle a completed write or removal of a cache file. A written chunk enters the cache, and its download
         finishes."""
+        self.removals.discard(ticket)
         if ticket in self._writing:
             download, chunk = self._writing.pop(ticket)
             chunk.checked = now.mono
@@ -233,6 +241,7 @@ class ChunkCache:
     def write_failed(self, ticket: int, why: str, now: Now, out: Out) -> None:
         """Handle a failed write or removal of a cache file. If the disk is full, the cache is emptied to free its
         space; any other error is fatal."""
+        self.removals.discard(ticket)
         if why != "ENOSPC":
             self._broker.store.committer.die(f"the cache of the bucket: {why}", out)
         if ticket in self._writing:
@@ -256,7 +265,9 @@ class ChunkCache:
 
     def _remove(self, file: FileName, out: Out) -> None:
         if not self._broker.store.committer.refusal:
-            out.do(Remove(file, self._broker.expect_write(self)))
+            token = self._broker.expect_write(self)
+            self.removals.add(token.ticket)
+            out.do(Remove(file, token))
 
 
 def _index_batches(data: Buffer) -> Sliced[BatchTable]:

@@ -29,6 +29,7 @@ from itertools import pairwise
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from odradek.core.base.machine import Out
+from odradek.core.controller.state.erasure_records import NO_ERASURES
 from odradek.core.events import MISSING
 from odradek.core.features.tiering.bucket.bucket_health import BEHIND_MS
 from odradek.core.features.tiering.bucket.store_requests import StoreRequests
@@ -477,9 +478,12 @@ class BucketChecks:
 
     def _warn_if_still_named(self, cache: Downloads, name: ObjectName, now: Now, out: Out) -> None:
         """Warn of a missing object, unless the janitor may have deleted it according to the present metadata."""
-        tier = self.broker.metadata.image.tiers.get(name.partition)
+        image = self.broker.metadata.image
+        tier = image.tiers.get(name.partition)
         if tier is None or tier.generation != name.generation:
             return
+        if image.erasures.get(name.partition, NO_ERASURES).is_pending:
+            return  # Any object may have been replaced. If it is lost, its investigation reports that.
         is_named = name.text == tier.manifest if name.kind == names.MANIFEST else name.offset >= tier.start
         if is_named:
             self._warn(cache, name.text, MISSING, now, out)

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Final
 from crc32c import crc32c
 
 from odradek.core.base.machine import Out
+from odradek.core.controller.state.erasure_records import NO_ERASURES
 from odradek.core.effects import PutObject, Read
 from odradek.core.errors import Refused
 from odradek.core.events import ObjectDone
@@ -37,6 +38,7 @@ class PartRepair:
         self._name = name
         self._chunks = chunks
         self._ended = ended
+        self._erasure = self._erasure_number
         self._batches: list[bytes] = []
         """The bytes that were read so far."""
         self._complete = 0
@@ -48,6 +50,10 @@ class PartRepair:
         self._probe: Probe | None = None
         """The read in flight, if the log needs it only to find the position of a batch; otherwise None."""
 
+    @property
+    def _erasure_number(self) -> int:
+        return self._evidence.checks.broker.metadata.image.erasures.get(self._evidence.partition, NO_ERASURES).number
+
     def begin(self, now: Now) -> None:
         """Start at the node's next wake-up."""
         self._evidence.checks.broker.timers.set(self, now.mono)
@@ -55,7 +61,10 @@ class PartRepair:
     def expire(self, now: Now, out: Out) -> None:
         """Read the next batches, or put the object when all were read."""
         checks, log = self._evidence.checks, self._evidence.log
-        if not self._evidence.is_current or not log.start <= self._offset <= self._chunks[-1].next <= log.written:
+        is_local = log.start <= self._offset <= self._chunks[-1].next <= log.written
+        # An erasure waits for the puts in flight, and would not see the batches that a repair has in memory.
+        may_be_erased = log.has_records_to_erase or self._erasure != self._erasure_number
+        if not self._evidence.is_current or not is_local or may_be_erased:
             self._ended(now, out)
             return
         if self._complete == len(self._chunks):

@@ -50,7 +50,8 @@ class ManifestEntry(NamedTuple):
     position: int
     """The total bytes of the batches that were uploaded to this tier before this entry."""
     size: int
-    """The total size, in bytes, of the batches that the entry covers."""
+    """The total size, in bytes, of the batches that the entry covers, as they were first uploaded. An erasure leaves it
+    unchanged, because it would otherwise have to change the `position` of all later entries."""
     segments: int
     max_time: WallMs
     retention_time: WallMs

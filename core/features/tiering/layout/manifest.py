@@ -42,6 +42,26 @@ def with_segment(
     return root, pages
 
 
+def with_replacement(
+    path: Sequence[tuple[Entries, int]], segment: ManifestEntry
+) -> tuple[list[ManifestEntry], list[tuple[ManifestEntry, bytes]]]:
+    """Replace the segment to which `path` leads (see `path_to`), and so each page on that path. Returns the same as
+    `with_segment`."""
+    (entries, at), *below = path
+    if not below:
+        return [*entries[:at], segment, *entries[at + 1 :]], []
+    children, pages = with_replacement(below, segment)
+    data = encode_manifest(children)
+    page = entries[at]._replace(
+        max_time=max(entry.max_time for entry in children),
+        number=segment.number,
+        salt=(segment.salt + entries[at].level) % 2**64,  # As in `with_segment`.
+        object_size=len(data),
+        origin=b"",
+    )
+    return [*entries[:at], page, *entries[at + 1 :]], [*pages, (page, data)]
+
+
 def segments(entries: Entries, wanted: Callable[[ManifestEntry], bool], open_page: OpenPage) -> Iterator[ManifestEntry]:
     """Yield, in offset order, the segments for which `wanted` is true. A page for which it is false is skipped with all
     its entries."""

@@ -47,8 +47,7 @@ class ObjectName(NamedTuple):
     @property
     def partition(self) -> TopicPartition:
         """The partition to whose tier the object belongs."""
-        topic_id, index, _ = self.folder.split("/")[2].split("-")
-        return TopicPartition(bytes.fromhex(topic_id), int(index))
+        return partition_in(self.folder)
 
     @property
     def is_part(self) -> bool:
@@ -64,6 +63,12 @@ def incarnation_in(text: str) -> bytes:
 def topic_in(text: str) -> TopicId:
     """Return the id of the topic to whose tier an object belongs."""
     return bytes.fromhex(text.split("/")[2].partition("-")[0])
+
+
+def partition_in(text: str) -> TopicPartition:
+    """Return the partition to whose tier an object or a folder belongs."""
+    topic_id, index, _ = text.split("/")[2].split("-")
+    return TopicPartition(bytes.fromhex(topic_id), int(index))
 
 
 def logs_of(incarnation: bytes) -> str:

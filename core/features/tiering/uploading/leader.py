@@ -18,12 +18,14 @@ from odradek.core.base.traffic import TierTraffic
 from odradek.core.config.values import TopicConfig
 from odradek.core.features.tiering.bucket.store_requests import StoreRequests
 from odradek.core.features.tiering.caching.pages import TierPages
+from odradek.core.features.tiering.evidence.evidence import BucketChecks
 from odradek.core.features.tiering.layout.formats import ManifestEntry
 from odradek.core.features.tiering.ports import TieringServices
 from odradek.core.features.tiering.reconciling.proposals import TierProposals
 from odradek.core.features.tiering.reconciling.receipts import Receipts
 from odradek.core.features.tiering.reconciling.reconciler import Reconciler
-from odradek.core.features.tiering.uploading.upload import TierUpload
+from odradek.core.features.tiering.uploading.rewrite import SegmentRewrite, TierThinning
+from odradek.core.features.tiering.uploading.upload import TierUpload, Upload
 from odradek.core.log.partition.log import Log
 from odradek.core.log.partition.tier import NO_GENERATION, Awaited, Tier, is_locally_older, untiered_bytes
 from odradek.core.log.segments.segment import Segment
@@ -43,6 +45,7 @@ class UploadServices(Protocol):
     rng: Random
     store_requests: StoreRequests
     pages: TierPages
+    checks: BucketChecks
     proposals: TierProposals
     receipts: Receipts
     reconciler: Reconciler
@@ -64,8 +67,8 @@ class TierLeader:
     """The state of uploads and retention at the leader of one tiered partition. Each election creates a new object."""
 
     __slots__ = (
-        "_first", "_size_valid_at", "_waits_since", "leader", "log", "partition", "proposed", "start", "tiering",
-        "traffic", "upload",
+        "_first", "_size_valid_at", "_waits_since", "_was_rewrite", "leader", "log", "partition", "proposed", "start",
+        "thinning", "tiering", "traffic", "upload",
     )  # fmt: skip
 
     def __init__(self, tiering: UploadServices, leader: Leader) -> None:
@@ -76,7 +79,11 @@ class TierLeader:
         self.traffic = tiering.traffic_of(leader.log)
         self.start: Offset = 0
         """The log start offset that this leader wants for the partition, and proposes to the controller."""
-        self.upload: TierUpload | None = None
+        self.upload: Upload | None = None
+        self.thinning: TierThinning | None = None
+        """The erasure for which uploaded segments are to be rewritten."""
+        self._was_rewrite = False
+        """Whether the last upload was a `SegmentRewrite`. The two kinds take turns, so that neither starves."""
         self.proposed: Tier | None = None
         """The metadata of the uploaded records as the last upload left them, to be proposed to the controller. It is
         kept until the committed metadata has reached the same `Tier.number`."""
@@ -155,10 +162,20 @@ class TierLeader:
                     awaited.wait(self)
         if self.proposal is not None:
             self.tiering.proposals.want(self, now)
-        elif tier is not None and self.upload is None and (resize or self.due(tier.end, now) is not None):
+        elif tier is not None and self.upload is None and (resize or self._is_due(tier, now)):
             self.tiering.queue_upload(self, now, out)
 
     arrived = expire = visit
+
+    def _is_due(self, tier: Tier, now: Now) -> bool:
+        return self._unfinished_thinning(tier) is not None or self.due(tier.end, now) is not None
+
+    def _unfinished_thinning(self, tier: Tier) -> TierThinning | None:
+        thinning = self.thinning
+        if thinning is None or thinning.generation != tier.generation:
+            return None
+        thinning.follow(tier)
+        return None if thinning.is_complete else thinning
 
     def propose_start(self, offset: Offset, now: Now) -> None:
         """Propose to the controller that the partition begins at `offset` or later."""
@@ -171,11 +188,17 @@ class TierLeader:
             return False
         if not self.tiering.reconciler.is_settled(self.partition):
             return False
-        self.upload = TierUpload(self, self.log.tier)
+        tier = self.log.tier
+        thinning = self._unfinished_thinning(tier)
+        if thinning is None or (self._was_rewrite and self.due(tier.end, now) is not None):
+            self.upload = TierUpload(self, tier)
+        else:
+            self.upload = SegmentRewrite(self, tier, thinning)
+        self._was_rewrite = isinstance(self.upload, SegmentRewrite)
         self.tiering.broker.timers.set(self.upload, now.mono)
         return True
 
-    def upload_ended(self, upload: TierUpload, succeeded: bool, now: Now, out: Out) -> None:
+    def upload_ended(self, upload: Upload, succeeded: bool, now: Now, out: Out) -> None:
         """Free the slot of an upload, and propose its result. After a failure the next check tries again."""
         if self.upload is not upload:
             return

@@ -15,6 +15,7 @@ would report the objects of an unfinished upload as lost.
 
 from __future__ import annotations
 
+from abc import ABC, abstractmethod
 from typing import TYPE_CHECKING, Any, Final
 
 from crc32c import crc32c
@@ -28,6 +29,7 @@ from odradek.core.events import ObjectDone
 from odradek.core.features.tiering.bucket.store_requests import Completion
 from odradek.core.features.tiering.layout import formats, manifest, names
 from odradek.core.features.tiering.layout.formats import ChunkEntry, ManifestEntry, SegmentIndex
+from odradek.core.features.tiering.layout.manifest import Entries
 from odradek.core.features.tiering.layout.names import ObjectName
 from odradek.core.log.partition import checked
 from odradek.core.log.partition.checked import Unchecked
@@ -58,7 +60,7 @@ class RepeatedPut:
 
     __slots__ = ("effect", "pause_ms", "size", "upload")
 
-    def __init__(self, upload: TierUpload, effect: PutObject, size: int) -> None:
+    def __init__(self, upload: Upload, effect: PutObject, size: int) -> None:
         self.upload = upload
         self.effect = effect
         self.size = size
@@ -122,29 +124,13 @@ class SegmentDraft:
         self.chunk = ChunkEntry(self.next, self.next, NO_TIMESTAMP, self.parts, self.part_size, 0, 0)
 
 
-class TierUpload:
-    """One upload, from the first read of the log to the put of the new manifest.
+class Upload(ABC):
+    """The making of one manifest, from its first read to its put.
 
     It runs as a task (see `work`). The task ends whenever the upload must wait, and is run again afterwards.
     """
 
-    __slots__ = (
-        "_draft",
-        "_folder",
-        "_has_all_segments",
-        "_has_ended",
-        "_in_flight",
-        "_producers",
-        "_puts",
-        "_root",
-        "_scanned_bytes",
-        "_unscanned",
-        "led",
-        "new",
-        "partial",
-        "tier",
-        "uploaded",
-    )  # fmt: skip
+    __slots__ = ("_folder", "_has_ended", "_puts", "led", "new", "partial", "tier", "uploaded")
 
     def __init__(self, led: TierLeader, tier: Tier) -> None:
         self.led = led
@@ -158,19 +144,6 @@ class TierUpload:
         self.partial: Sliced[Any] | None = None
         """The scheduler requires this of every `Task`. For an upload it is always None."""
         self._folder = names.folder_of(led.tiering.broker.metadata.image.incarnation, led.partition, tier.generation)
-        self._root: list[ManifestEntry] | None = None
-        """The entries of the new manifest; None until the previous manifest has been read."""
-        self._producers: Producers | None = None
-        self._draft: SegmentDraft | None = None
-        self._has_all_segments = False
-        """Whether the upload takes no further segment, so that only its manifest remains to be put."""
-        self._in_flight: Probe | Unchecked | None = None
-        """The read of the log that is in flight: a `Probe` finds the position of an offset, and an `Unchecked` returns
-        batches whose CRCs the log has yet to verify."""
-        self._unscanned = b""
-        """The batches that were read last, until `_scan_batches` has processed them all."""
-        self._scanned_bytes = 0
-        """The position in `_unscanned` at which `_scan_batches` continues."""
         self._puts: dict[RepeatedPut, None] = {}
         self._has_ended = False
 
@@ -197,10 +170,10 @@ class TierUpload:
         time, which share a budget of work) runs out first; see `Task`."""
         scheduler = self.led.tiering.broker.scheduler
         try:
-            while self.is_current and self._in_flight is None:
+            while self.is_current:
                 if scheduler.left <= 0:
                     return False
-                if not self._step(now, out):
+                if self._must_wait or not self._step(now, out):
                     break
         except Awaited as awaited:
             self._has_ended = bool(awaited.download.failure)
@@ -212,15 +185,64 @@ class TierUpload:
             self.led.upload_ended(self, succeeded, now, out)
         return True
 
+    @property
+    def _must_wait(self) -> bool:
+        """Whether the manifest is being put, or the puts in flight hold as much memory as they may."""
+        put_bytes = sum(put.size for put in self._puts)
+        return bool(self.new.manifest) or put_bytes > self.led.tiering.broker.limits.tier_part_bytes
+
+    @abstractmethod
     def _step(self, now: Now, out: Out) -> bool:
-        """Take the next step. Returns whether there is more to do at once."""
+        """Take the next step. Returns whether there is more to do at once. Raises `Awaited` and `Refused`."""
+
+    def _put_manifest(self, root: Entries, now: Now, out: Out) -> None:
+        new, tiering = self.new, self.led.tiering
+        name = ObjectName(self._folder, new.end, new.number, tiering.rng.getrandbits(64), names.MANIFEST).text
+        data = formats.encode_manifest(root)
+        self.new = new._replace(manifest=name, manifest_size=len(data))
+        tiering.pages.keep(name, tuple(root), len(data))
+        self._put(name, [data], now, out)
+
+    def _put(self, name: str, data: list[bytes], now: Now, out: Out, behind: bool = False) -> None:
+        put = RepeatedPut(self, PutObject(name, tuple(data), None, behind), sum(map(len, data)))
+        self._puts[put] = None
+        put.expire(now, out)
+
+    def put_ended(self, put: RepeatedPut, now: Now, out: Out) -> None:
+        """Continue the upload, because an object is stored or its put was given up."""
+        del self._puts[put]
+        self.schedule(now, out)
+
+
+class TierUpload(Upload):
+    """An upload that adds segments of the log to the tier."""
+
+    __slots__ = ("_draft", "_has_all_segments", "_in_flight", "_producers", "_root", "_scanned_bytes", "_unscanned")
+
+    def __init__(self, led: TierLeader, tier: Tier) -> None:
+        super().__init__(led, tier)
+        self._root: list[ManifestEntry] | None = None
+        """The entries of the new manifest; None until the previous manifest has been read."""
+        self._producers: Producers | None = None
+        self._draft: SegmentDraft | None = None
+        self._has_all_segments = False
+        """Whether the upload takes no further segment, so that only its manifest remains to be put."""
+        self._in_flight: Probe | Unchecked | None = None
+        """The read of the log that is in flight: a `Probe` finds the position of an offset, and an `Unchecked` returns
+        batches whose CRCs the log has yet to verify."""
+        self._unscanned = b""
+        """The batches that were read last, until `_scan_batches` has processed them all."""
+        self._scanned_bytes = 0
+        """The position in `_unscanned` at which `_scan_batches` continues."""
+
+    def _step(self, now: Now, out: Out) -> bool:
         tiering, draft = self.led.tiering, self._draft
-        if self.new.manifest or sum(put.size for put in self._puts) > tiering.broker.limits.tier_part_bytes:
+        if self._in_flight is not None:
             return False
         if self._has_all_segments:
             if self._puts:
                 return False
-            self._put_manifest(now, out)
+            self._finish(now, out)
         elif draft is None:
             self._begin_segment(now, out)
         elif self._unscanned:
@@ -377,24 +399,9 @@ class TierUpload:
         for named, data in ((entry, index), *pages):
             self._put(named.name(self._folder), [data], now, out)
 
-    def _put_manifest(self, now: Now, out: Out) -> None:
+    def _finish(self, now: Now, out: Out) -> None:
         assert self._root is not None
-        new, tiering = self.new, self.led.tiering
-        if not self.uploaded and (new.size, new.segments) == (self.tier.size, self.tier.segments):
+        if self.uploaded or (self.new.size, self.new.segments) != (self.tier.size, self.tier.segments):
+            self._put_manifest(self._root, now, out)
+        else:
             self._has_ended = True
-            return
-        name = ObjectName(self._folder, new.end, new.number, tiering.rng.getrandbits(64), names.MANIFEST).text
-        data = formats.encode_manifest(self._root)
-        self.new = new._replace(manifest=name, manifest_size=len(data))
-        tiering.pages.keep(name, tuple(self._root), len(data))
-        self._put(name, [data], now, out)
-
-    def _put(self, name: str, data: list[bytes], now: Now, out: Out, behind: bool = False) -> None:
-        put = RepeatedPut(self, PutObject(name, tuple(data), None, behind), sum(map(len, data)))
-        self._puts[put] = None
-        put.expire(now, out)
-
-    def put_ended(self, put: RepeatedPut, now: Now, out: Out) -> None:
-        """Continue the upload, because an object is stored or its put was given up."""
-        del self._puts[put]
-        self.schedule(now, out)
