@@ -4,7 +4,7 @@ A client gives each record that it will erase a unique *mark*. The invariants ar
 
 `NoCopyIsLeft`: once the metadata confirms an erasure, none of its marks is in any file, in the page cache or on the
 platter, or in the bucket. A snapshot that the world puts back excuses the marks that were requested before. A broker
-that is not registered at the confirmation is out of reach.
+that is not registered at the confirmation is out of reach, and so is what a misconfigured one has put elsewhere.
 
 `OthersAreKept`: when a replica swaps in a rewritten segment, that lacks only requested records and deleted ones. The
 account checks the same for the records that the leader serves at the end.
@@ -17,6 +17,7 @@ from odradek.core import events as ev
 from odradek.core.controller.state.erasure_records import NO_ERASURES
 from odradek.core.features.erasure.controller import era_of
 from odradek.core.features.erasure.rewriting import ErasureJob
+from odradek.core.features.tiering.uploading import rewrite
 from odradek.core.log.files.tokens import Copied
 from odradek.core.log.segments.segment import log_file
 from odradek.core.types import TopicPartition
@@ -24,6 +25,7 @@ from odradek.sim.checkers.account.evidence import Evidence
 from odradek.sim.checkers.account.stored import records_in
 from odradek.sim.checkers.deleted_topics import files_with
 from odradek.sim.world import Violation
+from odradek.sim.world.bucket import SimulatedBucket
 from odradek.sim.world.host import Host
 
 NO_COPY: Final = "NoCopyIsLeft"
@@ -31,6 +33,7 @@ OTHERS_KEPT: Final = "OthersAreKept"
 
 SEARCHED: Final = "confirmed erasures whose marks were searched"
 COMPARED: Final = "rewritten segments compared with their inputs"
+REWRITTEN: Final = "uploaded segments rewritten by an erasure"
 
 
 class AcceptedErasure(NamedTuple):
@@ -74,6 +77,8 @@ class ErasedRecords:
                 self._jobs.pop(host.name, None)
                 if isinstance(effect.job, ErasureJob):
                     self._jobs[host.name] = effect.job
+            elif type(effect) is ef.Note and effect.text == rewrite.ERASED:
+                host.world.count(REWRITTEN)
         if self.unconfirmed and self._applied != self._evidence.applied:
             self._applied = self._evidence.applied
             self.note_confirmations()
@@ -117,9 +122,14 @@ class ErasedRecords:
             return
         self._evidence.world.count(SEARCHED)
         for host in hosts:
-            objects = {} if host.bucket is None else host.bucket.objects
             places = [f"{host.name} {file}" for file in files_with(host.disk, erasure.marks)]
-            places += [name for name, data in objects.items() if any(mark in data for mark in erasure.marks)]
+            if host.bucket is not None and host is hosts[0]:
+                places += _objects_with(host.bucket, erasure.marks)
             if places:
                 what = f"erasure {erasure.number} of partition {erasure.partition.partition} is confirmed"
                 raise Violation(NO_COPY, f"{what}, but one of {erasure.marks} is in {', '.join(places)}")
+
+
+def _objects_with(bucket: SimulatedBucket, marks: tuple[bytes, ...]) -> list[str]:
+    names = sorted(bucket.objects.keys() - bucket.ever_misplaced)
+    return [name for name in names if any(mark in bucket.objects[name] for mark in marks)]

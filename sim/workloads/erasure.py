@@ -1,11 +1,11 @@
 """The workload `erasure` writes marked records among others, and erases them during the faults: by their offsets, by a
-purge, and by a tombstone in a compacted topic.
+purge, and by a tombstone in a compacted topic. With the workload `tiering`, the topic of the first two is tiered.
 
 `checkers/erasure.py` searches every disk and the bucket at each confirmation. `ErasureIsConfirmed`: when the cluster
 has settled and the trash is emptied, each accepted erasure is confirmed within `CONFIRMATION_MS`.
 """
 
-from collections.abc import Generator
+from collections.abc import Callable, Generator
 from random import Random
 from typing import Any, Final, NamedTuple
 
@@ -18,7 +18,6 @@ from odradek.core.wire.erasure import (
     DescribeErasuresRequest,
     EpochSpan,
     EraseRecordsRequest,
-    ObstacleKind,
 )
 from odradek.core.wire.trash import EmptyTrashRequest
 from odradek.sim.checkers.erasure import AcceptedErasure, ErasedRecords
@@ -43,6 +42,10 @@ PROFILES: Final[NamedPartition] = ("profiles", 0)
 ROUNDS: Final = 12
 RULE: Final = "ErasureIsConfirmed"
 CONFIRMATION_MS: Final = 50_000
+BUCKET_MS: Final = 90_000
+"""The further time with a bucket: for late puts, for a rewrite of each uploaded segment, and for the janitor."""
+UPLOAD_MS: Final = 6000
+SMALL_SEGMENT_BYTES: Final = 1024
 POLL_MS: Final = 500
 FETCH_LIMITS: Final = messages.FetchLimits(max_wait_ms=0, min_bytes=0, part_bytes=1 << 16)
 
@@ -56,7 +59,7 @@ def extend(plan: Plan, rng: Random) -> Plan:
     """Add the topics and the client. Half of the plans send every commit through the journal, so that it has marks."""
     config = {
         "durability": chosen(rng, ("sync", "sync", "replicated")),
-        "segment.bytes": chosen(rng, ("1024", "1000000")),
+        "segment.bytes": chosen(rng, (str(SMALL_SEGMENT_BYTES), "1000000")),
         "retention.ms": "-1",
     }
     topics = (
@@ -101,6 +104,8 @@ class Eraser:
         self._run = run
         self.checker = ErasedRecords(run.account.evidence)
         self._written = 0
+        self._postponed: list[Callable[[], Program]] = []
+        """The requests that wait until their records may have been uploaded."""
 
     def write_and_erase(self, client: Client) -> Program:
         """Erase in one of the three ways in each round, and sometimes empty the trash."""
@@ -110,6 +115,17 @@ class Eraser:
             yield client.gap()
             if client.rng.random() < 0.3:
                 yield from self._describe_and_empty_trash(client)
+        if self._postponed:
+            yield from self._await_uploads(client)
+        for request in self._postponed:
+            yield from request()
+            yield client.gap()
+
+    def _await_uploads(self, client: Client) -> Program:
+        """Close the small segments, and give the brokers time to upload them, and to delete their own copies."""
+        for partition in (EVENTS, PURGED):
+            yield from self._write(client, partition, b"key", [self._value() + bytes(SMALL_SEGMENT_BYTES - 200)])
+        yield Sleep(between(client.rng, 0, UPLOAD_MS))
 
     def _value(self) -> bytes:
         self._written += 1
@@ -126,7 +142,7 @@ class Eraser:
             epoch, marks = found.leader_epoch, [record.value or b"" for record in erased]
             ranges = tuple(EpochSpan(first=row.offset, end=row.offset + 1, leader_epoch=epoch) for row in erased)
             self.checker.requested.update(marks)
-            yield from self._request(client, EVENTS, found, marks, ranges=ranges)
+            yield from self._request_or_postpone(client, EVENTS, found, marks, ranges=ranges)
 
     def _purge(self, client: Client) -> Program:
         mark = self._value()
@@ -137,7 +153,7 @@ class Eraser:
         deletions[PURGED] = max(deletions.get(PURGED, 0), before)
         response = yield from self._ask_leader(client, PURGED, messages.delete_records(PURGED, before))
         if response is not None and response.topics[0].partitions[0].error_code == 0:
-            yield from self._request(client, PURGED, found, [mark], purges=True)
+            yield from self._request_or_postpone(client, PURGED, found, [mark], purges=True)
 
     def _erase_key(self, client: Client) -> Program:
         key, mark = b"customer-%d" % self._written, self._value()
@@ -184,6 +200,20 @@ class Eraser:
             return None
         return FoundRecords(response.partitions[partition[1]], [record for record, _ in read], read[0][1])
 
+    def _request_or_postpone(
+        self, client: Client, partition: NamedPartition, found: FoundRecords, marks: list[bytes], **goal: Any
+    ) -> Program:
+        def read_and_request() -> Program:
+            # As the search of `odradek erase` does, this brings the records into the leader's cache.
+            fetch = messages.fetch([(partition, messages.FetchPosition(found.records[-1].offset))], FETCH_LIMITS)
+            yield from self._ask_leader(client, partition, fetch, messages.BY_NAME)
+            yield from self._request(client, partition, found, marks, **goal)
+
+        if "tiering" in self._run.plan.workloads and client.rng.random() < 0.6:
+            self._postponed.append(read_and_request)
+        else:
+            yield from self._request(client, partition, found, marks, **goal)
+
     def _request(
         self, client: Client, partition: NamedPartition, found: FoundRecords, marks: list[bytes], **goal: Any
     ) -> Program:
@@ -212,11 +242,10 @@ class Eraser:
 
     def await_confirmations(self, client: Client) -> Program:
         """Wait until the erasures are confirmed, and search for all marks once more. That needs every broker."""
-        deadline = client.world.now + CONFIRMATION_MS * MS
+        has_bucket = any(host.bucket is not None for host in self._run.hosts.values())
+        deadline = client.world.now + (CONFIRMATION_MS + has_bucket * BUCKET_MS) * MS
         while self.checker.unconfirmed and not self._run.faults.beyond and not self._run.plan.dead:
             pending = yield from self._describe_and_empty_trash(client)
-            if any(entry.obstacle == ObstacleKind.BUCKET for entry in pending):
-                break  # The manual promises no time for the cluster's backup.
             if client.world.now > deadline:
                 obstacles = [(entry.topic, entry.partition_index, entry.explanation) for entry in pending]
                 raise Violation(RULE, f"{len(self.checker.unconfirmed)} erasures still wait: {obstacles}")

@@ -94,6 +94,6 @@ def _check(run: Simulation, logs: LostLogs, partition: Partition, spoiled: Recor
     missing = run.account.entries[partition.name].committed - restored - partition.copies.explained.keys()
     for record in sorted(missing, key=lambda record: record.offset):
         is_reported = any(span.first_offset <= record.offset <= span.last_offset for span in reported)
-        is_deleted = record.offset < partition.deletions.start
+        is_deleted = record.offset < partition.deletions.start or record.offset in partition.deletions.erased
         if record.offset < log.saved and not is_deleted and not (is_reported and record in spoiled):
             raise Violation(RULE, f"a restore of {name}-{index} from {log.start} to {log.saved} lacks {record.offset}")

@@ -155,6 +155,8 @@ SHARES_IF_DENSE: Final = {
     **{"lost-disks": 0.3, "wrong-clocks": 0.2, "bandwidth": 0.15, "defaults": 0.2},
 }
 """The share of the dense seeds that draw each of these workloads."""
+TIERED_ERASURES: Final = 0.4
+"""The share of the seeds with `erasure` that draw `tiering`. By chance alone, they would seldom meet."""
 RARER_IF_DENSE: Final = 8
 """Dense seeds draw any other workload this many times less often than the other seeds do, unless it needs another one.
 Such workloads take most of their steps after the faults."""
@@ -355,7 +357,10 @@ def _drawn(seed: str, named: set[str]) -> set[str]:
         candidates = [name for name, row in WORKLOADS.items() if row.is_background or name in VARIATIONS]
         return {name for name in candidates if draws[name] < _share_if_dense(name)}
     is_dense = has(dense.NAME)
-    return {name for name, row in WORKLOADS.items() if draws[name] < (_share_if_dense(name) if is_dense else row.share)}
+    shares = {name: _share_if_dense(name) if is_dense else row.share for name, row in WORKLOADS.items()}
+    if draws["erasure"] < shares["erasure"]:
+        shares["tiering"] = TIERED_ERASURES
+    return {name for name in WORKLOADS if draws[name] < shares[name]}
 
 
 def _share_if_dense(name: str) -> float:

@@ -15,10 +15,11 @@ from odradek.sim.checkers.false_losses import FalseLosses
 from odradek.sim.checkers.refinement.tiering import Tiers
 from odradek.sim.clients.client import Client, Program
 from odradek.sim.clients.compacted_topics import set_topic
-from odradek.sim.plans.plan import ClientPlan, Life, Plan, TopicPlan
+from odradek.sim.plans.plan import ClientPlan, Life, Plan, TopicPlan, configured
 from odradek.sim.simulation import Simulation
+from odradek.sim.workloads import erasure
 from odradek.sim.world import bucket_line, faults
-from odradek.sim.world.bucket import SimulatedBucket
+from odradek.sim.world.bucket import LATE, LATENCY_MS_MAX, SLOW_FACTOR, SimulatedBucket
 from odradek.sim.world.randomness import between, chosen, stream
 
 STANDARD: Final = ("firm", "loose", "brief")
@@ -26,17 +27,19 @@ SWITCHED: Final = "brief"
 """The topic whose tiering may be switched off. Its clients expect that records are deleted."""
 SWITCH: Final = "tier-switch"
 SWITCH_GAP_MS: Final = 8000
+SLOW_PUT_MS: Final = LATENCY_MS_MAX * (SLOW_FACTOR + 1)
+"""Without the fault `LATE`, no put takes longer. So erasures need not wait for more, and some end during the faults."""
 
 
 def extend(plan: Plan, rng: Random) -> Plan:
-    """The plan with a bucket, in which some of the standard topics are tiered."""
+    """The plan with a bucket, in which some of the standard topics are tiered, and the events of `erasure`."""
     backup_interval_ms = chosen(stream(plan.seed, "description"), (0, 1000, 3000))
     nodes = [
         attrs.evolve(node, lives=tuple(_life(rng, life, backup_interval_ms) for life in node.lives))
         for node in plan.nodes
     ]
     names = [name for name in STANDARD if rng.random() < 0.6] or [STANDARD[0]]
-    topics = [tiered(rng, topic) if topic.name in names else topic for topic in plan.topics]
+    topics = [tiered(rng, topic) if topic.name in (*names, erasure.EVENTS[0]) else topic for topic in plan.topics]
     clients = list(plan.clients)
     if SWITCHED in names and rng.random() < 0.4:
         start_ms, ops = between(rng, 5000, 20_000), plan.safety_ms // SWITCH_GAP_MS
@@ -44,7 +47,10 @@ def extend(plan: Plan, rng: Random) -> Plan:
             ClientPlan(name=SWITCH, kind=SWITCH, start_ms=start_ms, ops=ops, gap_ms=SWITCH_GAP_MS, options={})
         )
     planned = sorted([*plan.faults, *faults.bucket_faults(plan, rng)], key=lambda fault: fault.at_ms)
-    return attrs.evolve(plan, nodes=tuple(nodes), topics=tuple(topics), clients=tuple(clients), faults=tuple(planned))
+    plan = attrs.evolve(plan, nodes=tuple(nodes), topics=tuple(topics), clients=tuple(clients), faults=tuple(planned))
+    if "erasure" in plan.workloads and all(fault.kind != LATE for fault in planned):
+        return configured(plan, {}, {"tier_late_put_ms": SLOW_PUT_MS})
+    return plan
 
 
 def tiered(rng: Random, topic: TopicPlan) -> TopicPlan:

@@ -109,7 +109,8 @@ class SimulatedBucket:
         """The machine that uses another bucket, if there is one. `objects` holds the objects of both."""
         self.misplaced: set[str] = set()
         """The objects that only the other bucket has."""
-        self._in_other_bucket: set[str] = set()
+        self.ever_misplaced: set[str] = set()
+        """The objects that were put into the other bucket."""
         self.deleted: set[str] = set()
         """The objects that nodes have deleted."""
         self._gets: dict[tuple[str, int], GetHistory] = {}
@@ -117,7 +118,7 @@ class SimulatedBucket:
     @property
     def was_split(self) -> bool:
         """Whether a machine has ever put an object into another bucket."""
-        return bool(self._in_other_bucket)
+        return bool(self.ever_misplaced)
 
     def gets_of(self, disk: TimedDisk) -> GetHistory:
         """Return the history of the gets of the process that currently uses this disk."""
@@ -144,12 +145,12 @@ class SimulatedBucket:
         objects = self.objects
         if isinstance(effect, PutObject):
             if is_other:
-                self._in_other_bucket.add(name)
+                self.ever_misplaced.add(name)
                 self.misplaced |= {name} - objects.keys()
             else:
                 self.misplaced.discard(name)
         elif is_other or self.misplaced:
-            visible = objects.keys() & self._in_other_bucket if is_other else objects.keys() - self.misplaced
+            visible = objects.keys() & self.ever_misplaced if is_other else objects.keys() - self.misplaced
             if name not in visible:
                 objects = Objects({key: objects[key] for key in sorted(visible)})
                 gets = self.gets_of(disk)

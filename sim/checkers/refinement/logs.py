@@ -198,6 +198,11 @@ class LogWalk:
         if may_have_lost:
             self.floor = 0
         pieces = held(log, disk, self.floor, end)
+        if may_have_lost and pieces and pieces[-1].next < log.start:
+            # The next batch leaves a gap in its segment, which the specification cannot express.
+            self.count("spec logs left alone: deleted records were never synced")
+            self.walk = None
+            return
         self.stages = Stages(pieces)
         self.generation = log.generation
         read = self.stages.mem

@@ -18,6 +18,7 @@ a TLA+ value with named fields.
 
 A record is identified by its offset, and by the leader epoch and the CRC of its batch. The comparison of a partition
 ends when its topic is deleted, its tiering is switched off, or a replica is repaired or loses records through damage.
+It also ends with an erasure, which changes the CRCs (see `specs/Erasure.tla`).
 
 The rule RetainedAsConfigured is checked here too: a leader proposes a higher log start offset only if a client has
 requested it, or if each batch below it is older than `retention.ms`, or is followed by at least `retention.bytes`.
@@ -392,10 +393,11 @@ class Tiers(Tie):
         """Apply newer metadata: stop comparing the tiers that are gone, begin with new ones, and update the others."""
         for partition, walk in list(self.walks.items()):
             tier = image.tiers.get(partition)
-            if tier is None or names.folder_of(image.incarnation, partition, tier.generation) != walk.folder:
+            has_ended = tier is None or names.folder_of(image.incarnation, partition, tier.generation) != walk.folder
+            if has_ended or partition in image.erasures:
                 del self.walks[partition]
         for partition, tier in image.tiers.items():
-            if partition not in self.known and (tier.number, tier.end) == (0, 0):
+            if partition not in self.known and partition not in image.erasures and (tier.number, tier.end) == (0, 0):
                 title = f"{image.topics_by_id[partition.topic_id].name} {log_name(partition)}"
                 folder = names.folder_of(image.incarnation, partition, tier.generation)
                 self.walks[partition] = TierWalk(title, self.world, self.nodes, self.bucket.objects, folder)
