@@ -90,5 +90,8 @@ DATA_LOSS_CANARIES: Final = (
            Edit(CORE + "features.erasure.remains", "if oldest_journal < self._first_clean_journal:", "if False:")),
     _drawn("DL22", "an erasure takes the next record of a batch too", "OthersAreKept", 1, "erasure",
            Edit(CORE + "features.erasure.rewriting", "OffsetInterval(first, end))", "OffsetInterval(first, end + 1))")),
+    _drawn("DL23", "an erasure is confirmed while the bucket has the old segments", "NoCopyIsLeft", 1,
+           "erasure tiering",
+           Edit(CORE + "features.tiering.erasing", "if self._search.has_found_none(now, out)", "if now")),
 )
 # fmt: on

@@ -3,7 +3,7 @@
 import pytest
 
 from odradek.sim.canaries.edits import Edit, edited
-from odradek.sim.checkers.erasure import COMPARED, SEARCHED
+from odradek.sim.checkers.erasure import COMPARED, REWRITTEN, SEARCHED
 from odradek.sim.fleets.fleet import quickly
 from odradek.sim.plans.draw import command_options, draw_plan
 from odradek.sim.report.box import box
@@ -52,3 +52,12 @@ def test_the_specification_refuses_a_step_that_comes_too_early(module, old, new,
         outcome = quickly(draw_plan(seed, SAFETY_MS, nodes=nodes, workloads=WORKLOADS))
 
     assert words in box(outcome, seed, "")
+
+
+def test_erasures_from_uploaded_segments_are_confirmed_and_break_no_rule():
+    workloads = (*WORKLOADS, "tiering", "tiering-restore")
+    outcome = quickly(draw_plan("7", SAFETY_MS, nodes=1, workloads=workloads))
+
+    assert outcome.code == OK, box(outcome, "7", f"sim run --seed 7{command_options(SAFETY_MS, 1, workloads)}")
+    assert outcome.tallies[SEARCHED]
+    assert outcome.tallies[REWRITTEN]

@@ -37,11 +37,11 @@ class GatedCluster(LabCluster):
     Each broker in `strays` has a bucket of its own. `settings` are those of the topic.
     """
 
-    def __init__(self, brokers=3, replicas=(1, 2, 3), strays=(), min_isr=2, **settings: str) -> None:
+    def __init__(self, brokers=3, replicas=(1, 2, 3), strays=(), min_isr=2, limits=None, **settings: str) -> None:
         self.controller_id = brokers + 1
         self.buckets = {node: Objects() for node in strays}
         roles = dict.fromkeys(range(1, brokers + 1), "broker") | {self.controller_id: "controller"}
-        super().__init__(brokers + 1, roles, min_insync_replicas=str(min_isr), **tiers.STORE | QUIET)
+        super().__init__(brokers + 1, roles, limits=limits, min_insync_replicas=str(min_isr), **tiers.STORE | QUIET)
         assert self.run(30_000, lambda: self.ready)
         create_assigned(self, {"t": tuple(replicas)})
         self.partition = TopicPartition(self.image.topics["t"].topic_id, 0)

@@ -3,7 +3,8 @@
 It deals only in offsets and sizes, and in whether the local log continues the uploaded records. `core/features/tiering`
 reads and writes the objects. The tiered end is the offset after the last uploaded record.
 
-Invariant: start <= end. Neither offset moves back within a generation, and the records between them never change.
+Invariant: start <= end. Neither offset moves back within a generation, and only an erasure changes the records
+between them.
 """
 
 from __future__ import annotations

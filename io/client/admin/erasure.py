@@ -124,7 +124,7 @@ def erase_records(client: Client, erasures: Mapping[TopicPartition, Erasure]) ->
     """Request these erasures, and return the number of each. The cluster then carries them out by itself, also after
     restarts, and they cannot be undone. Repeating a request does no harm.
 
-    Errors: POLICY_VIOLATION for a protected or tiered topic, for ranges in a compacted one, and for too many
+    Errors: POLICY_VIOLATION for a protected topic, for ranges in a compacted one, and for too many
     unconfirmed ranges; OFFSET_NOT_AVAILABLE behind an open transaction; INVALID_REQUEST if the offsets now belong to
     other records; INVALID_TOPIC_EXCEPTION for an internal topic; UNSUPPORTED_VERSION below feature level 12.
     """

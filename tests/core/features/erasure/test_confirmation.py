@@ -6,12 +6,15 @@ from odradek.core import effects as ef
 from odradek.core.base.notes import REPLICA_MISSED_ERASURES
 from odradek.core.controller.state.erasure_records import STAMPS_FILE
 from odradek.core.features.erasure.watch import BROUGHT_BACK
+from odradek.core.limits import Limits
 from odradek.core.wire.erasure import ObstacleKind
 from odradek.core.wire.placement import ElectLeadersRequest
 from tests.support import exchanges as x
-from tests.support.erasing import OTHERS, SECRET, ErasingCluster, with_secret
+from tests.support.erasing import CONFIRMATION_MS, OTHERS, SECRET, ErasingCluster, with_secret
 from tests.support.gated import KEPT_LOCALLY
 from tests.support.tiers import GARBAGE_MS
+
+LATE_PUT_MS = Limits().tier_late_put_ms
 
 
 def is_in_sync(cluster, ms=20_000):
@@ -238,7 +241,7 @@ def test_a_tombstone_takes_the_old_values_from_a_compacted_log_and_from_its_copy
     cluster.write(b"other", key=b"bob")
     assert cluster.run(20_000, lambda: "bucket" in dict(cluster.copies()))
 
-    assert cluster.is_confirmed(cluster.erase_key(b"alice"), 30_000)
+    assert cluster.is_confirmed(cluster.erase_key(b"alice"), LATE_PUT_MS + CONFIRMATION_MS)
 
     assert (cluster.copies(), cluster.read()) == ([], [(1, b"other"), (2, None)])
 
@@ -281,7 +284,7 @@ def test_a_topic_that_becomes_tiered_uploads_only_what_is_left():
 
     cluster.labs[1].fail = lambda effect: None
 
-    assert cluster.is_confirmed(number)
+    assert cluster.is_confirmed(number, LATE_PUT_MS + CONFIRMATION_MS)
     assert cluster.run(5000, lambda: cluster.uploaded_end == 3)
     assert cluster.copies() == []
 

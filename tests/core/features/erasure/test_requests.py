@@ -8,7 +8,6 @@ from odradek.core.features.erasure import controller
 from odradek.core.wire.erasure import RANGES_MAX, DescribeErasuresRequest, EpochSpan, EraseRecordsRequest
 from tests.support import exchanges as x
 from tests.support.erasing import with_secret
-from tests.support.gated import KEPT_LOCALLY
 from tests.support.lab import Lab
 from tests.support.transacting import with_producer
 
@@ -65,7 +64,6 @@ def test_a_purge_of_a_log_that_has_deleted_nothing_is_no_erasure(unchanged):
     [
         ({"deletion_protection": "true"}, "deletion.protection=false before you erase"),
         ({"cleanup_policy": "compact"}, "Erase by key"),
-        (KEPT_LOCALLY, "uploaded segments"),
     ],
 )
 def test_a_setting_of_the_topic_forbids_it(settings, words):
