@@ -58,7 +58,7 @@ class Horizon(NamedTuple):
     def of(image: Image, applied: Offset, timeline: Timeline) -> Horizon:
         ended = frozenset(key for key in image.ended_tiers if key[0].topic_id not in image.trash)
         pending = {partition for partition, erasures in image.erasures.items() if erasures.is_pending}
-        erasing = pending and pending & {*image.tiers, *(partition for partition, _ in ended)}
+        erasing = pending and pending & {*image.tiers, *(partition for partition, _ in image.ended_tiers)}
         return Horizon(applied, dict(image.tiers), ended, tuple(sorted(erasing)), timeline)
 
 
