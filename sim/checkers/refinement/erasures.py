@@ -57,6 +57,7 @@ class ErasureTie(Tie):
     def __init__(self, evidence: Evidence) -> None:
         self._evidence = evidence
         self._reports: dict[tuple[TopicPartition, ErasureStamp], list[ComparedReport]] = {}
+        """They outlast the confirmation, because a broker with older metadata may repeat its report."""
         self._applied = 0
         self._erasures: Mapping[TopicPartition, PartitionErasures] = {}
         self._incarnations: Mapping[NodeId, bytes] = {}
@@ -130,7 +131,7 @@ class ErasureTie(Tie):
                 brokers = incarnations.keys() & self._incarnations.keys()
                 reports = {
                     node
-                    for node, incarnation, _ in self._reports.pop((partition, stamp), ())
+                    for node, incarnation, _ in self._reports.get((partition, stamp), ())
                     if node in brokers and incarnation in (incarnations[node], self._incarnations[node])
                 }
                 walk = self._walk(log_name(partition), brokers, before, stamp.leader_epoch, reports=reports)

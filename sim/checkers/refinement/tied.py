@@ -258,7 +258,9 @@ class Tied(Tie):
     def _is_rewritten(self, host: Host, log: Log) -> bool:
         """Whether the log is or has been compacted, or has had records to erase. The former is checked against
         `Compaction`, even after its policy has changed, and the latter by `checkers/erasure.py`."""
-        if host.worker is not None and (log.config.compaction is not None or log.has_records_to_erase):
+        # An idle log is not looked at until the swap, whose step may already clear `has_records_to_erase`.
+        is_erased_from = log.has_records_to_erase or log.cleaned.thinned_end > 0
+        if host.worker is not None and (log.config.compaction is not None or is_erased_from):
             self.rewritten[log.name] = None
         return log.name in self.rewritten
 
