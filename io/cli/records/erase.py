@@ -11,6 +11,7 @@ from collections.abc import Iterable
 from contextlib import nullcontext
 from pathlib import Path
 
+from odradek.core.errors import ErrorCode
 from odradek.io.base.errors import Failed, Usage
 from odradek.io.base.text import plural, shown
 from odradek.io.cli.records.decoder_options import DECODERS_HELP, chosen_schemas, format_name
@@ -22,12 +23,13 @@ from odradek.io.cli.shared.progress import Progress, StatusLine
 from odradek.io.cli.shared.record_options import add_import_option
 from odradek.io.cli.shared.registry_options import add_registry_options
 from odradek.io.cli.shared.terminal import Parser, add_cluster_options, client, run
-from odradek.io.client import PATIENCE_S, TopicPartition
+from odradek.io.client import PATIENCE_S, Client, TopicPartition
 from odradek.io.client.admin.erasure import ErasureStatus
+from odradek.io.client.errors import ClientError
 from odradek.io.tools.backup.archive import read_manifest
 from odradek.io.tools.destructive.steps import DestructiveStep, listed, named
 from odradek.io.tools.erase.backup import BackupErasure, exclusive
-from odradek.io.tools.erase.cluster import ClusterErasure, require_erasures
+from odradek.io.tools.erase.cluster import ClusterErasure, remains, require_erasures
 from odradek.io.tools.erase.matchers import KeyMatcher, Matcher, OffsetMatcher
 from odradek.io.tools.erase.search import Found
 from odradek.io.tools.values.decoders import Decoders
@@ -138,7 +140,7 @@ def _in_cluster(args: argparse.Namespace) -> int:
     with client(args) as connected, StatusLine() as line:
         if args.execute and connected.why_read_only:
             raise Failed(connected.why_read_only)
-        partitions = partitions_named(connected, args.partitions)
+        partitions = _existing_partitions(connected, args.partitions)
         erasure = ClusterErasure(connected, partitions, _matcher(args, partitions))
         erasure.search(Progress("searched"), line)
         announce(connected, _step(args, erasure.found), preview=not args.execute)
@@ -148,6 +150,16 @@ def _in_cluster(args: argparse.Namespace) -> int:
     notes = [KEY_REMAINS.format(named("topic", compacted))] if compacted else []
     notes += [] if args.execute else [f"Some {sentence}." for sentence in erasure.held_back]
     return _report(args, erasure, "the cluster", [*notes, NOT_COVERED.format("backups (--backup DIR)")])
+
+
+def _existing_partitions(connected: Client, texts: list[str]) -> list[TopicPartition]:
+    try:
+        return partitions_named(connected, texts)
+    except ClientError as error:
+        # That a topic does not exist would suggest that its records are gone.
+        if error.code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION and (left := remains(connected, topic_names(texts), {})):
+            raise Failed(f"{error}; but {'; '.join(left)}") from None
+        raise
 
 
 def _in_backup(args: argparse.Namespace) -> int:

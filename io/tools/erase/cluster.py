@@ -156,7 +156,7 @@ class ClusterErasure:
         self.problems += _why_unconfirmed(unconfirmed)
         if remaining:
             self.problems.append(f"some matches in {named('partition', remaining)} have to wait: repeat the command")
-        self.problems += remains(self._client, {at: statuses[at] for at in starts})
+        self.problems += remains(self._client, self._topics, {at: statuses[at] for at in starts})
         self.confirmed = starts.keys() - unconfirmed.keys() - remaining.keys() - self._failed
 
     def _stable_ranges(self, partition: TopicPartition) -> list[ErasedRange]:
@@ -263,13 +263,12 @@ def _why_unconfirmed(statuses: Mapping[TopicPartition, ErasureStatus]) -> Iterat
         yield "the cluster goes on by itself: `odradek erase --status` shows when it has finished"
 
 
-def remains(client: Client, statuses: Mapping[TopicPartition, ErasureStatus]) -> list[str]:
-    """Return a sentence for each place beside the logs that may have records of these partitions: the trash, a log from
-    a snapshot, and a broker that cannot be asked. A search sees none of them, so they count whatever it has found."""
+def remains(client: Client, topics: Collection[str], statuses: Mapping[TopicPartition, ErasureStatus]) -> list[str]:
+    """Return a sentence for each place beside the logs that may have records of these topics: the trash, a log from a
+    snapshot, and a broker that cannot be asked. A search sees none of them, so they count whatever it has found."""
     with missing.collecting():
         items = trash.items_of(trash.describe_trash(client))
         sentences = [str(part) for part in missing.noted() if part.impact is missing.Impact.ESSENTIAL]
-    topics = {partition.topic for partition in statuses}
     paths = {path for status in statuses.values() for some in status.trash_entries.values() for path in some}
     items = [
         item for item in items if item.summary.topic in topics or any(entry.path in paths for _, entry in item.entries)

@@ -219,6 +219,17 @@ def test_the_trash_is_named_and_not_edited(lab, discard):
     assert copies(lab) == []
 
 
+def test_a_deleted_topic_is_refused_with_the_command_that_empties_its_trash(lab):
+    write_three(lab)
+    lab.ok("topic delete orders")
+
+    outcome = lab.run(f"{ALICE} --execute")
+
+    assert (outcome.code, bool(copies(lab))) == (1, True)
+    lab.ok(next(part for part in outcome.err.split("`") if "trash empty" in part).removeprefix("odradek "))
+    assert "trash" not in lab.run(f"{ALICE} --execute").err
+
+
 # -- compacted topics
 
 
