@@ -46,6 +46,7 @@ NOT_RUN = {
     ("docs/using/simulation.md", "sim service system.yaml"): OWN_SYSTEM,
     ("docs/using/simulation.md", "services:\n  orders:"): OWN_SYSTEM,
     ("docs/reference/sim-service.md", "inputs:"): "is part of a file; tests/sim/testing/systems reads it",
+    ("docs/reference/sim-service.md", "echo '{"): "starts the reader's relay; tests/sim/testing/verdict has one",
     ("docs/using/simulation.md", "docker build"): "needs Docker; tests/shipping builds and runs this image",
     ("docs/using/iceberg.md", "export PYICEBERG"): "has URLs of files; the scenario configures such a catalog",
     ("docs/operating/sizing.md", "odradek compile  "): COMPILES,
