@@ -18,10 +18,10 @@ from odradek.core.log.partition import checked, reader
 from odradek.core.log.partition.checked import Unchecked
 from odradek.core.log.partition.reader import Probe
 from odradek.core.records import thin
-from odradek.core.records.batch import HEADER_BYTES, Header, parse, scan
+from odradek.core.records.batch import HEADER_BYTES, parse, scan
 from odradek.core.records.build import Record, build
 from odradek.core.records.read import searching
-from odradek.core.types import Instant, Offset
+from odradek.core.types import NO_TIMESTAMP, Instant, Offset
 
 if TYPE_CHECKING:
     from odradek.core.log.partition.log import Log
@@ -123,7 +123,7 @@ class CompactedRead:
                 ranges.append([at, at + header.size])
         self._source = pending
         if not ranges:
-            last = _control_batch(parse(data[at:])) if self._needs_control_batch else data[at:]
+            last = control_batch(after - 1, header.leader_epoch) if self._needs_control_batch else data[at:]
             self._found = SelectedBatches((last,), len(last), self.offset, after, without_records=True)
         elif len(ranges) > 1 and size < SLICE_BYTES_MIN * len(ranges):
             self._found = SelectedBatches(
@@ -134,10 +134,10 @@ class CompactedRead:
             self._found = SelectedBatches(slices, size, self.offset, after)
 
 
-def _control_batch(header: Header) -> bytes:
-    """Return a control batch at the last offset of this batch. It has no producer, so it ends no transaction."""
-    record = Record(header.last_offset, header.max_timestamp, UNKNOWN_CONTROL_KEY, b"", ())
-    return bytes(build([record], base_offset=record.offset, leader_epoch=header.leader_epoch, control=True))
+def control_batch(offset: Offset, leader_epoch: int) -> bytes:
+    """Return a control batch that moves a consumer past `offset`. It has no producer, so it ends no transaction."""
+    record = Record(offset, NO_TIMESTAMP, UNKNOWN_CONTROL_KEY, b"", ())
+    return bytes(build([record], base_offset=offset, leader_epoch=leader_epoch, control=True))
 
 
 def reaching(batch: bytes, offset: Offset) -> Sliced[bool]:

@@ -90,6 +90,9 @@ class RemoteRecords(Protocol):
         """Read as `checked.read` does. The slice is empty while the records are being downloaded. The listeners of the
         replica are notified when they have arrived."""
 
+    def after_empty_batch(self, batches: Slice) -> Offset | None:
+        """If a result of `read` begins with a batch without records, return the offset after that batch."""
+
     def is_awaited(self, log: Log, offset: Offset) -> bool:
         """Whether the records at this offset are being downloaded."""
 

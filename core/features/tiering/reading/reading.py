@@ -147,6 +147,14 @@ class RemoteReader:
         size = positions[stop] - positions[at]
         return Slice((FileSlice(chunk.file, positions[at], size),), size, offset, chunk.table.ends[stop - 1])
 
+    def after_empty_batch(self, batches: Slice) -> Offset | None:
+        """If a result of `read` begins with a batch without records, return the offset after that batch."""
+        if not batches.size:
+            return None
+        table = self._cache.by_file[batches.slices[0].file].table
+        first = bisect_left(table.positions, batches.slices[0].at)
+        return table.ends[first] if first in table.empty_batches else None
+
     def is_awaited(self, log: Log, offset: Offset) -> bool:
         """Whether a read at `offset` must wait for a download."""
         try:

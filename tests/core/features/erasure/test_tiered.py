@@ -8,6 +8,8 @@ from odradek.core.events import TIMED_OUT
 from odradek.core.features.tiering.evidence.evidence import BAD_OBJECT, LOST
 from odradek.core.features.tiering.layout import names
 from odradek.core.log.partition.tier import CACHE
+from odradek.core.records.batch import scan
+from odradek.core.requests.fetch.general import KAFKA_GO_VERSION_MAX, KAFKAJS_VERSION
 from odradek.core.wire.erasure import EpochSpan, ObstacleKind
 from tests.support import exchanges as x
 from tests.support import tiers
@@ -54,6 +56,35 @@ def test_uploaded_records_leave_the_bucket_and_the_cache_and_all_others_stay(bro
 
     assert (cluster.copies(), cluster.read()) == ([], others)
     assert not any(lab.noted(LOST) or lab.noted(BAD_OBJECT) for lab in cluster.labs.values())
+
+
+@pytest.mark.parametrize("version", [KAFKA_GO_VERSION_MAX, KAFKAJS_VERSION, 12])
+def test_a_consumer_gets_the_local_records_behind_an_erased_last_uploaded_batch(version):
+    cluster = uploaded()
+    cluster.run(20_000)
+    start = cluster.log(1).start
+    assert start < cluster.log(1).end
+    assert cluster.is_confirmed(erase(cluster, start - 2, start - 1), CONFIRMATION_MS)
+    start, erased = cluster.log(1).start, start - 2
+
+    data = x.fetched(cluster.request(1, x.fetching("t", (0, erased), wait_ms=5000), version))
+
+    assert start == erased + 2
+    assert x.fetched_records(data)[0].offset == start
+
+
+def test_at_an_erased_end_that_only_the_bucket_has_each_consumer_gets_what_it_understands():
+    cluster, end = uploaded(local_retention_ms="1000", segment_ms="1000"), 2 * BATCHES
+    assert cluster.run(60_000, lambda: cluster.log(1).start == end)
+    assert cluster.is_confirmed(erase(cluster, end - 2, end - 1), CONFIRMATION_MS)
+
+    def batches(version):
+        data = x.fetched(cluster.request(1, x.fetching("t", (0, end - 2), wait_ms=2000), version))
+        return [(header.is_control, header.count, header.next_offset) for _, header in scan(bytes(data.records))]
+
+    assert batches(12) == [(False, 0, end)]
+    assert batches(KAFKAJS_VERSION) == [(True, 1, end)]
+    assert batches(KAFKA_GO_VERSION_MAX) == []
 
 
 def test_only_the_uploaded_segment_with_a_match_is_replaced():
