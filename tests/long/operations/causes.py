@@ -28,6 +28,8 @@ STOPPED_NODE = Cause(
         # The node stops during a health check that has chosen it.  A node's host ends with its id.
         r"health: not checked: .* 127\.0\.0\.1?{subject}:",
         r"command: odradek: broker {subject} has replicas but is down",
+        # The broker stops after a command has listed it, and before the command reads its settings.
+        r"command: odradek: no broker with the id '{subject}' is running",
         r"command: odradek: orders-\d cannot have 3 replicas: only 2 brokers",
         r"command: (odradek: .*PREFERRED_LEADER_NOT_AVAILABLE.*\n?)+$",
         # A broker that leads no partition stops without a controlled shutdown, so the leaders do not see the cause.
