@@ -51,7 +51,7 @@ OFFSET_RANGE = re.compile(r"([0-9]{1,18})(?:-([0-9]{1,18}))?")
 
 NOT_COVERED = (
     "Need an erasure of their own: {}, mirrors, dead letters and other derived topics.\n"
-    "Out of reach: exports, old versions in a bucket, and the freed blocks and snapshots of a disk."
+    "Out of reach: exports, a bucket's old versions and other clusters' folders, a disk's freed blocks and snapshots."
 )
 KEY_REMAINS = "In the compacted {}, the key itself remains in a tombstone until that expires (delete.retention.ms)."
 
