@@ -3,9 +3,9 @@
 
 A fetch names no group, and the group's coordinator may be another node. So the node reads the keys of the records that
 its own replicas of `__consumer_offsets` get, as leaders or as followers. It does that only while some partition is
-*watched*, which is for `RECENT_MS` after a bulk request.
+*watched*. A partition is watched for `RECENT_MS` after a *bulk request*, which is a large Produce with acks=all.
 
-Invariant: the tables have only watched partitions, and at most about twice as many groups.
+Invariant: the tables hold only the watched partitions, and at most about two groups for each.
 """
 
 from struct import Struct
@@ -29,8 +29,10 @@ EXAMINED_BYTES_MAX: Final = 128 * KIB
 """How much of one append is read. Only a follower that catches up gets more at once."""
 
 _KEY_START: Final = Struct(">hH")
-"""The key of a committed offset has the kind of the record, and then the group, the topic and the partition."""
+"""The key of a committed offset begins with its version and the length of the group id. The group id, the topic and the
+partition follow."""
 OFFSET_KINDS: Final = (0, 1)
+"""The key versions of committed offsets. Other versions belong to other records, such as group metadata."""
 
 
 class WatchedPartition:
@@ -40,7 +42,7 @@ class WatchedPartition:
 
     def __init__(self) -> None:
         self.group: bytes | None = None
-        """The group that has committed an offset of the partition last; None if none has since it is watched."""
+        """The last group to commit an offset of the partition; None if none has since the watch began."""
         self.watched_at: Instant = 0
 
 
@@ -53,10 +55,10 @@ class Committers:
         self.latest_at: Instant = NEVER
         """When one of them has last committed."""
         self._watched: dict[bytes, WatchedPartition] = {}
-        """By the end of the key of an offset, which has the topic and the partition."""
+        """Indexed by the bytes with which the key of a committed offset ends: the topic and the partition."""
         self._committed_at: dict[bytes, Instant] = {}
-        """By group. A commit for any partition counts, because many consumers commit only the partitions of their last
-        poll."""
+        """When each group has last committed. A commit for any partition counts, because many consumers commit only the
+        partitions of their last poll."""
         self._next_sweep: Instant = 0
         self._context: ReplicaContext | None = None
 
@@ -106,7 +108,8 @@ class Committers:
             self.latest_at = now.mono
 
     def _sweep(self, now: Now) -> None:
-        """From time to time, forget the partitions without recent bulk requests, and the groups of no partition."""
+        """From time to time, forget the partitions without recent bulk requests, and the groups that no watched
+        partition refers to."""
         if now.mono < self._next_sweep and len(self._committed_at) <= 2 * len(self._watched):
             return
         self._next_sweep = now.mono + RECENT_MS * MS

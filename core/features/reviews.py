@@ -1,5 +1,6 @@
 """This module has the loop in which a broker reviews the partitions that a feature watches, and reports on them to the
-controller. The gate and the erasures use it.
+controller. A *review* looks at one partition's current state, and takes the step that is due. The features `gate` and
+`erasure` use it.
 
 Invariant: at most one request with reports is in flight. A report is made again until the metadata shows its effect.
 """
@@ -18,7 +19,8 @@ REVIEW_WORK: Final = 60
 
 
 class PartitionReviews[Services: ClusterServices, Watch, Report](ABC):
-    """The partitions that one feature of a broker watches. Each is reviewed at an interval, and when it is woken."""
+    """The partitions that one feature of a broker watches. Each is reviewed at an interval, and after
+    `_review_soon`."""
 
     def __init__(self, broker: Services) -> None:
         self._broker = broker
@@ -38,7 +40,8 @@ class PartitionReviews[Services: ClusterServices, Watch, Report](ABC):
 
     @abstractmethod
     def _review(self, partition: TopicPartition, now: Now, out: Out) -> int:
-        """Review a partition, which may no longer be watched, and replace its entry in `_reports`. Returns the work."""
+        """Review a partition, which may no longer be watched, and replace its entry in `_reports`. Returns the units of
+        work that this has cost."""
 
     @abstractmethod
     def _send_reports(self, now: Now, out: Out) -> None:

@@ -1,5 +1,6 @@
 """This module reports which offsets at the end of a log may hold no record for a consumer (DescribeNodeState about
-`TAILS`). A lag monitor without Read needs that to tell a consumer that hangs from one that has only markers left.
+`TAILS`). A lag monitor without Read permission needs that to distinguish a consumer that hangs from one that has only
+transaction markers left.
 
 The response is a JSON object. `partitions` lists the topic, the index, `markers_from` and the last stable offset of
 each partition that this node leads.
@@ -18,7 +19,8 @@ from odradek.core.types import Now, Offset
 from odradek.core.wire.node_state import DescribeNodeStateRequest
 
 WORK_MAX: Final = 20_000
-"""Each topic, partition and aborted transaction counts as one."""
+"""The limit for one request, in which each partition and each aborted transaction counts as one. It also limits the
+number of topics."""
 
 LOOKBACK: Final = 10_000
 """An aborted transaction is ignored if its marker is more than so many offsets before the last stable offset."""
@@ -37,7 +39,7 @@ def tails(broker: Broker, sender: Session, request: DescribeNodeStateRequest, no
                 continue
             producers, stable = leader.log.producers, leader.log.last_stable_offset(leader.high_watermark)
             aborted = producers.txns.aborted(stable - LOOKBACK, stable)
-            # A marker outlasts its producer, which expires after a day.
+            # At least one counts, because a marker stays in the log after its producer id has expired.
             commit_markers = max(1, len(producers.by_id)) if producers.txns.ended else 0
             listed.append((name, index, markers_from(stable, aborted, commit_markers), stable))
             work += 1 + len(aborted)
@@ -47,8 +49,9 @@ def tails(broker: Broker, sender: Session, request: DescribeNodeStateRequest, no
 def markers_from(stable: Offset, aborted: list[Aborted], commit_markers: int) -> Offset:
     """Return the lowest offset from which there may be only markers and aborted records before the offset `stable`.
 
-    The log has no index of its commit markers. But two of one producer have a record between them, so such a run has
-    at most one for each producer, which makes `commit_markers`. `aborted` is in the order of the markers.
+    The log has no index of its commit markers. But two commit markers of one producer have a committed record between
+    them, so these offsets hold at most one for each producer. `commit_markers` is that upper bound. `aborted` is sorted
+    by the offsets of the abort markers.
     """
     first = stable
     for transaction in reversed(aborted):

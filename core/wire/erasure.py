@@ -17,7 +17,7 @@ RANGES_MAX: Final = 10_000
 
 
 class ObstacleKind(StrEnum):
-    """Why a broker cannot vouch that erased records are gone."""
+    """Why a broker cannot report yet that the erased records are gone."""
 
     WORKING = "working"
     """The broker is rewriting segments or removing files, or waits for another broker. It goes on by itself."""
@@ -26,7 +26,8 @@ class ObstacleKind(StrEnum):
     """The replica has yet to copy the records, or to learn that their segment is committed."""
     DAMAGED = "damaged"
     RESTORED = "restored"
-    """The log is older than a confirmed erasure, as from a snapshot, and has not been copied again yet."""
+    """The log is older than a confirmed erasure, as after a restore from a disk snapshot, and has not been copied again
+    yet."""
     FAILED = "failed"
     """The rewriting of a segment fails, or is switched off."""
     UNREADABLE = "unreadable"
@@ -34,7 +35,9 @@ class ObstacleKind(StrEnum):
     COMPACTION = "compaction"
     """An open transaction or `min.compaction.lag.ms` keeps compaction from reaching the tombstone."""
     TRASH = "trash"
+    """The broker's trash has entries that may hold the records."""
     BUCKET = "bucket"
+    """Uploaded segments, or the broker's cache of them, may still have the records."""
     DOWN = "down"
     """The broker does not respond. Only clients use this value."""
 
@@ -54,7 +57,7 @@ class ErasureGoal:
 
     ranges: tuple[EpochSpan, ...] = array(EpochSpan)
     purged_before: int = int64()
-    """The records before this offset are deleted, and their bytes must go too."""
+    """The records before this offset are deleted already, but their bytes may still be in a file, and must go too."""
     tombstone_offset: int = int64(default=-1)
     """The offset of a record that compaction must pass, so that the older values of its key are gone."""
     tombstone_epoch: int = int32(default=-1)
@@ -68,7 +71,7 @@ class EraseRecordsRequest:
     topic_id: bytes = uuid()
     partition_index: int = int32()
     era: bytes = bytes_()
-    """The value that DescribeErasures has returned before the client read the records."""
+    """The value that DescribeErasures returned before the client read the records."""
     ranges: tuple[EpochSpan, ...] = array(EpochSpan)
     purges: bool = boolean()
     """Whether to erase the bytes of the records before the log start offset."""
@@ -78,7 +81,7 @@ class EraseRecordsRequest:
 
 @body_of(ApiKey.ERASE_RECORDS)
 class EraseRecordsResponse:
-    """Is sent when the metadata has the erasure, which is not yet confirmed then."""
+    """Is sent as soon as the erasure is in the metadata. DescribeErasures shows when it is confirmed."""
 
     throttle_time_ms: int = int32()
     error_code: int = int16()
@@ -103,7 +106,7 @@ class DescribedErasures:
     topic_id: bytes = uuid()
     partition_index: int = int32()
     era: bytes = bytes_()
-    """Changes whenever the partition may use pairs of offset and leader epoch again."""
+    """Changes whenever a pair of offset and leader epoch may come to mean another record."""
     number: int = int64()
     """The number of the latest erasure; 0 if there has been none."""
     confirmed: int = int64()
@@ -123,7 +126,7 @@ class DescribedErasures:
 
 @body_of(ApiKey.DESCRIBE_ERASURES)
 class DescribeErasuresResponse:
-    """The erasures by the metadata of the responding broker."""
+    """The erasures according to the metadata of the responding broker."""
 
     throttle_time_ms: int = int32()
     error_code: int = int16()
@@ -153,7 +156,8 @@ class ErasureReport:
     log_end: int = int64()
     """The end of the leader's log; 0 in the report of another broker."""
     abandons: bool = boolean()
-    """Whether the leader reports instead that its log lacks the tombstone, or has the purged records again."""
+    """Whether the leader gives the erasure up instead: its log lacks the tombstone or has the purged records again, or
+    the topic is no longer compacted."""
 
 
 @body_of(ApiKey.ALTER_ERASURES)

@@ -1,6 +1,6 @@
 """This module lets the files and folders that a command writes survive a power cut.
 
-A new or renamed file is durable only when the folder that names it is synced too.
+A new or renamed file is durable only when the folder that contains it is synced too.
 """
 
 import os

@@ -25,8 +25,8 @@ EVERY_NAME = "*"
 
 
 def require_visible_topics(client: Client, patterns: Sequence[str], cluster: str = "the cluster") -> None:
-    """Raise `Failed` if a topic that these shell patterns select may be hidden from this user. No pattern selects all
-    topics. An exact name needs no check, because the command fails if it finds no such topic."""
+    """Raise `Failed` if a topic that these shell patterns select may be hidden from this user. An empty list selects
+    all topics. An exact name needs no check, because the command fails if it finds no such topic."""
     prefixes = {found[1] for pattern in patterns or [EVERY_NAME] if (found := re.match(r"(.*?)[*?[]", pattern))}
     if prefixes and _may_hide_topics(client, tuple(sorted(prefixes))):
         raise Failed(
@@ -45,12 +45,13 @@ def _may_hide_topics(client: Client, prefixes: tuple[str, ...]) -> bool:
     names = names_to_try(client, ResourceType.TOPIC)
     if names == []:
         return False
+    # A random name shows what the user may do with the topics that no ACL names.
     unused = str(uuid4())
     selected = [*(prefix + unused for prefix in prefixes), *(name for name in names or () if name.startswith(prefixes))]
     # A broker checks the permission for a name before it checks that the topic exists.
     topics = client.metadata([unused, *selected]).topics
     denied = {name for name, topic in topics.items() if topic.error == ErrorCode.TOPIC_AUTHORIZATION_FAILED}
-    # A user who cannot read the ACLs, and sees topics by default, cannot know from which of them an ACL bars it.
+    # If a user may see topics by default but cannot read the ACLs, an unknown ACL may still deny some of them.
     return not denied.isdisjoint(selected) or (names is None and unused not in denied)
 
 

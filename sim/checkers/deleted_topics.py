@@ -5,8 +5,8 @@ then looks for the bytes in every file, whatever its name: in the page cache and
 
 Invariant (ErasedIsGone): once the cluster has settled, no disk has a record of an erased topic after `ERASURE_MS`. The
 manual makes one exception: a node that knows of the deletion only from a snapshot of the metadata keeps the records in
-its trash, until their time is over or an operator erases them. The same holds for a node that has lost its note of the
-deletion, but only if the world ended its process before it had the time to store that note.
+its trash, until they expire or an operator erases them. The same holds for a node that has forgotten the deletion, but
+only if a fault ended its process before it had time to store it.
 """
 
 import re
@@ -61,11 +61,12 @@ class ErasedTopics:
         self.topics: dict[TopicId, None] = {}
         """The topics that have marks."""
         self.missed: dict[str, set[TopicId]] = {}
-        """By host, the topics whose deletion a snapshot has hidden from it."""
+        """By host, the topics whose deletion it may have missed for one of the allowed reasons."""
         self._seen_deleted: dict[str, set[TopicId]] = {}
         """By host, the deleted topics that its process has seen. A host is missing until its metadata is read."""
         self._gone_since: dict[str, dict[TopicId, Instant | None]] = {}
-        """By host, the topics that its process has known, each with the time since which the metadata lacks it."""
+        """By host, the topics that its process has known, each with the time at which it left the metadata, or None if
+        it is still there."""
         self._must_remember: dict[str, set[TopicId]] = {}
         """By host, the topics whose deletion a process has had the time to store."""
 
@@ -106,7 +107,8 @@ class ErasedTopics:
                 gone_since[topic] = host.world.now
 
     def _started(self, host: Host, metadata: MetadataLog) -> None:
-        """Note the topics of which the disk of a starting node has no trace, except perhaps for their records."""
+        """Note as missed the topics whose records are on a starting node's disk, although neither its metadata nor its
+        trash knows them."""
         self._seen_deleted[host.name] = set(metadata.image_with_uncommitted(elections=False).trash)
         table = host.disk.read(TOPICS_FILE, 0, 1 << 20) or b""
         known = known_topics(metadata).keys() | metadata.image.trash.keys()
@@ -115,7 +117,7 @@ class ErasedTopics:
         self.missed.setdefault(host.name, set()).update(set(on_disk) - self._must_remember.get(host.name, set()))
 
     def dies(self, host: Host, power: bool) -> None:
-        """Note the deletions that the process has known for long enough while the world left it alone."""
+        """Note the deletions that the process has known for `STORING_MS` without a fault, and so must have stored."""
         calm_from = host.world.disturbances.left_alone_since([host.name], [Part.PROCESS, *DISK])
         for topic, since in self._gone_since.pop(host.name, {}).items():
             if since is not None and host.world.now - max(since, calm_from) > STORING_MS * MS:

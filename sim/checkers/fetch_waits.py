@@ -2,7 +2,8 @@
 returns every record, so no other check notices it.
 
 Invariant (EmptyFetchWaits): if a consumer's fetch may wait, the step that receives it responds only with something new:
-records, an error, a delay for a quota, or a changed offset. A node that has no room for another wait is excused.
+records, an error, a delay for a quota, or a changed offset. A node that has reached its limit of parked calls is
+excused.
 """
 
 from typing import Final
@@ -68,7 +69,8 @@ def _response_without_files(event: ev.Received, effects: list[ef.Effect]) -> mem
 
 
 def _may_wait_at(broker: Broker, conn: ConnId) -> bool:
-    """Return whether a connection is open and the node has room for its wait. One that is muted cannot spin."""
+    """Return whether a connection is open and the node may park another call. A connection that is muted by a quota is
+    left out, because it cannot spin."""
     session = broker.sessions.get(conn)
     is_open = session is not None and not session.closing and not session.muted_until
     return is_open and not broker.parked_limit_reached

@@ -69,6 +69,7 @@ class MistakenCompaction:
 
 
 def _can_keep(node: Node) -> bool:
-    """`RoomNoticed` limits how long a node may take its disk for full."""
+    """Whether a node can move segments to the trash. A full disk excuses it, and the rule `RoomNoticed` limits how long
+    a node may believe that its disk is full."""
     is_full = node.store.committer.fullness.full
     return level.reached(node.broker.metadata.image, level.RETENTION_IN_TRASH) and not is_full

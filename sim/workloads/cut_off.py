@@ -1,9 +1,10 @@
 """The workload `cut-off` separates a leader from the other nodes, and adds a producer with `acks=1` that stays with it.
 
-Other producers seldom write to a leader at such a time. This one writes only then. It begins within the leader's
-session, so that its requests take the fast path when that session ends.
+Other producers seldom write to a leader at such a time. This one writes only then. It begins before the leader's broker
+session expires, so that its requests are already on the fast path at that moment.
 
-Invariant: after that session the leader acknowledges nothing alone (`CutOffLeaderWaits` in `checkers/cut_off.py`).
+Invariant: once its session has expired, the leader acknowledges nothing without its followers (`CutOffLeaderWaits` in
+`checkers/cut_off.py`).
 """
 
 from functools import partial
@@ -33,8 +34,8 @@ def fits(plan: Plan) -> bool:
 
 
 def extend(plan: Plan, rng: Random) -> Plan:
-    """Add the producer. In a dense plan, let the first chain begin with a partition that outlasts a session. The other
-    plans draw such long partitions by themselves."""
+    """Add the producer. In a plan of the workload `dense`, let the first chain of faults begin with a network partition
+    that outlasts a broker session. The other plans draw such long network partitions by themselves."""
     faults = list(plan.faults)
     # Other workloads count on the faults of other kinds that they have put among the chains.
     firsts = (fault for fault in faults if fault.options.get(aiming.SETTLE_MS) and fault.kind in dense.FAULT_WEIGHTS)

@@ -1,7 +1,7 @@
 """The workload `deleted-topics` creates, fills, deletes and erases a topic, again and again during the faults.
 
 All these topics have the same name. At the end, `checkers/deleted_topics.py` must find no record of the erased ones on
-any disk, and the account reads back the records of the last one, which stays.
+any disk. The last topic is not deleted, and its records must be read back like all acknowledged ones.
 """
 
 from functools import partial
@@ -37,8 +37,8 @@ def fits(plan: Plan) -> bool:
 
 
 def extend(plan: Plan, rng: Random) -> Plan:
-    """Add the client. Deleted topics are erased either at once or on request, so that no clock decides. Most plans
-    send every commit through the journal, so that it has records to erase."""
+    """Add the client. Deleted topics are erased either at once or on request, so that the result depends on no clock.
+    Most plans send every commit through the journal, so that the journal has records to erase too."""
     keeps = rng.random() < 0.5
     gap_ms = plan.safety_ms // ROUNDS // 4
     client = ClientPlan(name=KIND, kind=KIND, start_ms=0, ops=ROUNDS, gap_ms=gap_ms, options={"keeps": keeps})

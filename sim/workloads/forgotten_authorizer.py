@@ -2,9 +2,11 @@
 into the settings of nodes. The faults restart these nodes. All clients and nodes are super users.
 
 `IgnoredAclsAreRefused`: a node without an authorizer does not start while an ACL exists, unless it is allowed to. No
-other node may refuse, and none for an ACL that was deleted before its start (`HaltsForAReason`).
+other node may refuse to start, and no node may refuse because of an ACL that was deleted before its start
+(`HaltsForAReason`).
 
-`IgnoredAclsAreReported`: such a node that runs already reports it to the health check, exactly while it knows an ACL.
+`IgnoredAclsAreReported`: if such a node is already running, it reports to the health check that it ignores ACLs, for
+exactly as long as its metadata has one.
 """
 
 from itertools import count
@@ -44,7 +46,7 @@ from odradek.sim.world.randomness import chosen
 
 KIND: Final = "forgetful-operator"
 UNGUARDED: Final = "unguarded"
-"""The operator's option with the node whose first process has no authorizer."""
+"""The operator's option that names the node whose first process has no authorizer."""
 GAP_MS: Final = 400
 AUTHORIZER: Final = "authorizer.class.name"
 ALLOW: Final = "allow.acls.without.authorizer"
@@ -148,7 +150,8 @@ class IgnoredAcls:
         host.world.count(REPORTED, reports)
 
     def judge_halt(self, host: Host) -> bool:
-        """Return whether a node that halts has ACLs as its reason. The operator then does as its message says."""
+        """Return whether ignored ACLs justify the halt of a node. If so, the operator edits its settings as the error
+        message advises."""
         assert host.node is not None
         at_start = self._starting.get(host.name)
         if at_start is None or not _ignored_acls(host.node) - at_start.deleted:

@@ -1,5 +1,5 @@
 """This is the part of the workload `namesakes` for plans that emulate Kafka, where a group has no offset in an added
-partition. When the faults are over, a consumer begins there after the first record.
+partition. When the faults are over, a consumer starts to read that partition at offset 1, and so skips a record.
 
 Invariant (SkipIsWarned): the group's coordinator then warns of the skipped record, whichever node leads the partition.
 """
@@ -28,8 +28,8 @@ OFFSET_FETCH_BY_NAME: Final = 9
 FETCH_BY_NAME: Final = 12
 PAUSE_MS: Final = 1_000
 ATTEMPTS_MAX: Final = 45
-"""A leader does not repeat its report to the coordinator, and may send it on a connection that a power cut has broken
-without a sign. So the consumer begins again, for as long as it may take to replace such a connection."""
+"""A leader reports the skip to the coordinator only once, perhaps on a connection that a power cut has silently broken.
+So the consumer starts again and again, for as long as it may take to replace such a connection."""
 
 
 class LateReader:

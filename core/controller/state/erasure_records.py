@@ -26,7 +26,7 @@ class ErasedRange(NamedTuple):
 
 
 class PendingErasure(NamedTuple):
-    """What the unconfirmed erasures of a partition demand together. The fields are those of `ErasureGoal`."""
+    """All unconfirmed erasures of a partition, merged into one. `ErasureGoal` documents the fields."""
 
     ranges: tuple[ErasedRange, ...] = ()
     """In the form that `joined` returns."""
@@ -39,7 +39,7 @@ NOTHING_PENDING: Final = PendingErasure()
 
 
 class ErasureStamp(NamedTuple):
-    """Orders the moments at which a broker has had no record of a partition's erasures.
+    """Says how recently a broker was known to have none of a partition's erased records. A higher stamp is later.
 
     The number alone would not do: in a later leader epoch, a replica may copy the records again from a leader that
     still has them. And a recovery of the quorum may lower the number, but always raises the epoch.
@@ -67,14 +67,15 @@ class PartitionErasures(NamedTuple):
     leader_end: Offset = 0
     """Where the leader's log ended when it reported. It reports first."""
     reports: Mapping[NodeId, int] = MappingProxyType({})
-    """The brokers that have no record of the pending erasure, each with the broker epoch of its report."""
+    """The brokers that have reported that the pending erasure's records are gone, each with its broker epoch."""
 
     @property
     def is_pending(self) -> bool:
         return self.pending != NOTHING_PENDING
 
     def with_pending(self, pending: PendingErasure) -> PartitionErasures:
-        """Return the state with other demands, about which no broker has reported. They get the next number."""
+        """Return the state with another pending erasure, which gets the next number and has no reports yet.
+        `NOTHING_PENDING` keeps the number."""
         number = self.number if pending == NOTHING_PENDING else self.number + 1
         return PartitionErasures(number, pending, self.confirmed, self.abandoned)
 
@@ -102,7 +103,8 @@ class ErasureRecord:
 
 @record(versions=(0, 0), flexible=0)
 class ErasureReportRecord:
-    """A broker has no record of the pending erasure. This drops the reports of earlier leader epochs."""
+    """A broker has reported that the pending erasure's records are gone from its files. This record drops the reports
+    of earlier leader epochs."""
 
     topic_id: bytes = uuid()
     partition_id: int = int32()
@@ -126,7 +128,7 @@ def joined(ranges: Iterable[ErasedRange | EpochSpan]) -> tuple[ErasedRange, ...]
 
 
 def spans_of(ranges: Iterable[ErasedRange]) -> tuple[EpochSpan, ...]:
-    """Return ranges as messages and records have them."""
+    """Convert ranges to the type that requests and metadata records use."""
     return tuple([EpochSpan(first=first, end=end, leader_epoch=epoch) for first, end, epoch in ranges])
 
 
@@ -164,7 +166,7 @@ def erasure_records(partition: TopicPartition, erasures: PartitionErasures) -> I
 
 
 def erasures_after(old: PartitionErasures, stored: AnyErasureRecord) -> PartitionErasures:
-    """Return the erasures of a partition after a record."""
+    """Return the erasures of a partition after a metadata record is applied."""
     if isinstance(stored, ErasureRecord):
         goal = stored.pending
         pending = PendingErasure(joined(goal.ranges), goal.purged_before, goal.tombstone_offset, goal.tombstone_epoch)

@@ -1,10 +1,11 @@
 """This module logs who reads and writes the records of each topic, with one line an hour for each principal and topic.
 
-Every path of Fetch reports the records that it finds for a client.  Each first looks into `reads` itself, because
-a call would cost it about 1 % of a request.  Produce reports a connection once a second (`writers.py`).
+Every path of Fetch reports the records that it finds for a client. It checks `reads` itself first, because calling
+`read` each time would add about 1 % to the cost of a request. Produce reports each connection once a second
+(`connections/writers.py`).
 
-Invariant: a principal and a topic are in `reads` or `writes` only while they have a line of the last hour.  So a full
-table repeats lines early, and never loses one.
+Invariant: a pair of principal and topic is in `reads` or `writes` only if it was logged in the last hour. A full table
+forgets its oldest pairs, so a line may be repeated early, but is never left out.
 """
 
 from collections import deque
@@ -36,12 +37,13 @@ type PrincipalAndTopic = tuple[str, str]
 
 @define
 class _Entry:
-    """A line that need not be repeated yet."""
+    """A pair of principal and topic that was logged, and need not be logged again yet."""
 
     table: set[PrincipalAndTopic]
     key: PrincipalAndTopic
     until: Instant | None = None
-    """When its hour ends. It is None until the next timer, because the step that wakes a waiting fetch has no clock."""
+    """When its hour ends. It is None until the timer has fired, because the code that wakes a waiting fetch is not
+    given the time."""
 
     @property
     def size(self) -> int:

@@ -45,16 +45,16 @@ def checked_goal(leader: Leader, request: EraseRecordsRequest) -> ErasureGoal:
 
 
 def _may_have_epoch(log: Log, first: Offset, end: Offset, epoch: int) -> bool:
-    """Whether the log has these offsets in this leader epoch. It forgets the epochs before its local start. A wrong
-    epoch there only erases nothing."""
+    """Whether these offsets may belong to this leader epoch. The log has forgotten the epochs before its local start,
+    so any epoch passes there. That is safe: a range with a wrong epoch erases nothing."""
     if end <= log.start:
         return True
     return end <= log.end and log.epochs.at(max(first, log.start)) == epoch == log.epochs.at(end - 1)
 
 
 def is_unreachable(log: Log, pending: PendingErasure) -> bool:
-    """Whether the log of a leader no longer allows a pending purge or compaction: after an election it serves the
-    purged records again, or it lacks the tombstone, or the topic is not compacted any more."""
+    """Whether the leader must abandon a pending purge or compaction. That is so if an election has brought the purged
+    records back or has lost the tombstone, or if the topic is no longer compacted."""
     if log.earliest < pending.purged_before:
         return True
     offset = pending.tombstone_offset

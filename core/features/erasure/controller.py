@@ -1,7 +1,8 @@
 """This module has the controller's rules for AlterErasures: when an erasure is accepted, and when it is confirmed.
 
-Invariant: an erasure is confirmed only when every registered broker has reported in the present leader epoch, with its
-present registration, and after the leader (`specs/Erasure.tla`).
+Invariant: an erasure is confirmed only when every registered broker has reported that it has no copy left. A report
+counts only if it has the current leader epoch and broker epoch, and the leader has reported first
+(`specs/Erasure.tla`).
 """
 
 from typing import Final
@@ -39,8 +40,9 @@ REPORTS_MAX: Final = 200
 """The most reports in one request, which the controller handles in a single step."""
 
 CLUSTER_RANGES_MAX: Final = 50_000
+"""The most unconfirmed ranges in the cluster."""
 RANGES_PER_PARTITION_MIN: Final = 10
-"""The most unconfirmed ranges in the cluster. A partition with a pending erasure counts as at least this many."""
+"""Towards that limit, a partition with a pending erasure counts as at least this many ranges."""
 
 
 def era_of(image: Image, partition: TopicPartition) -> bytes:
@@ -69,7 +71,8 @@ def unreported_brokers(image: Image, partition: TopicPartition) -> list[NodeId]:
 
 
 def decide_erasures(view: View, request: AlterErasuresRequest) -> Decision[AlterErasuresResponse]:
-    """Decide AlterErasures v0. Raises STALE_BROKER_EPOCH, INVALID_REQUEST, and the errors of a new erasure."""
+    """Decide AlterErasures v0. Raises `Refused` with STALE_BROKER_EPOCH, INVALID_REQUEST, or the reason why a new
+    erasure is not accepted."""
     image = view.image
     node = registration_of(image, request.broker_id, request.broker_epoch).node_id
     if len(request.reports) > (0 if request.added else REPORTS_MAX) or len(request.added) > 1:
@@ -84,8 +87,8 @@ def decide_erasures(view: View, request: AlterErasuresRequest) -> Decision[Alter
 def record_for_report(
     image: Image, partition: TopicPartition, node: NodeId, report: ErasureReport
 ) -> AnyErasureRecord | None:
-    """Return the record that a broker's report leads to, or None if it changes nothing. A broker applies this function
-    too, to find out whether its report is worth sending."""
+    """Return the metadata record that a broker's report leads to, or None if it changes nothing. A broker calls this
+    function too, to find out whether its report is worth sending."""
     erasures, state = image.erasures.get(partition, NO_ERASURES), image.partition(partition)
     if state is None or not erasures.is_pending or node not in image.brokers:
         return None
@@ -93,6 +96,7 @@ def record_for_report(
         return None
     is_leader, unreported = node == state.leader, unreported_brokers(image, partition)
     if report.abandons:
+        # Only the purge and the tombstone are given up. The ranges name their leader epochs, so they stay valid.
         ranges_only = PendingErasure(erasures.pending.ranges)
         return erasure_record(partition, erasures.abandoning(ranges_only)) if is_leader else None
     if not is_leader and state.leader in unreported:
@@ -150,7 +154,8 @@ def _check_topic(view: View, partition: TopicPartition, goal: ErasureGoal) -> No
 
 
 def _with_goal(pending: PendingErasure, goal: ErasureGoal) -> PendingErasure:
-    """Add a goal to the pending ones. A pass that reaches the last tombstone has passed all earlier ones."""
+    """Merge a new goal into the pending erasure. Only the last tombstone is kept, because compacting up to it also
+    applies the earlier ones."""
     tombstone = max((pending.tombstone_offset, pending.tombstone_epoch), (goal.tombstone_offset, goal.tombstone_epoch))
     ranges = joined([*pending.ranges, *goal.ranges])
     return PendingErasure(ranges, max(pending.purged_before, goal.purged_before), *tombstone)

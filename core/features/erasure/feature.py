@@ -37,8 +37,9 @@ class ErasureFeature(Feature["Erasures"], ReplicaHooks):
             self.of(broker).mark(change.partition, change.log, now)
 
     def trash_changed(self, broker: Broker, topic_id: TopicId | None, now: Now, out: Out) -> None:
-        """Resume the erasures of a topic that is back from the trash, or of all after a start or a snapshot. They also
-        concern a broker without a replica, for which `before_role` is not called."""
+        """Resume the erasures of a topic that is back from the trash. `topic_id` is None after a start or a metadata
+        snapshot, and then means all topics. `before_role` is not enough, because it is not called on a broker without a
+        replica, which must report too."""
         for partition, erasures in broker.metadata.image.erasures.items():
             if erasures.is_pending and topic_id in (None, partition.topic_id):
                 self.of(broker).watch(partition, now)

@@ -61,7 +61,8 @@ def _checked(broker: Broker, request: EraseRecordsRequest) -> AddedErasure:
         raise Refused(ErrorCode.INVALID_REQUEST, f"Topic '{request.topic}' was created again. Search again.")
     check_era(image, partition, bytes(request.era))
     if is_unreachable(leader.log, image.erasures.get(partition, NO_ERASURES).pending):
-        # Otherwise the new tombstone would replace the lost one, whose erasure would then be confirmed.
+        # Otherwise a new tombstone would replace the lost one in the metadata, and the earlier erasure would be
+        # confirmed although its key was never deleted.
         raise Refused(ErrorCode.LEADER_NOT_AVAILABLE, "The leader must first give up an earlier erasure.")
     goal = checked_goal(leader, request)
     if not broker.compaction_enabled:  # The erasure would stay pending, and hold up all later ones.
@@ -87,7 +88,8 @@ class EraseRecordsCall:
         self._call = call
 
     def on_response(self, body: AlterErasuresResponse, now: Now, out: Out) -> None:
-        """Pass the controller's decision on. The errors that concern only this broker become a retriable one."""
+        """Pass the controller's decision on. An error between this broker and the controller means nothing to the
+        client, which gets a retriable one instead."""
         if body.error_code in (ErrorCode.NOT_CONTROLLER, ErrorCode.STALE_BROKER_EPOCH):
             self._respond(NOT_DECIDED, out)
         else:
@@ -103,7 +105,7 @@ class EraseRecordsCall:
         self._respond(NOT_DECIDED, out)
 
     def abandon(self, out: Out) -> None:
-        """Do nothing: the controller's response finds the call no longer parked."""
+        """Do nothing: when the controller responds, `_respond` finds that the call is no longer parked."""
 
     def _respond(self, response: EraseRecordsResponse, out: Out) -> None:
         if self._call in self._broker.parked:

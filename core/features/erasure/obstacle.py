@@ -7,7 +7,7 @@ from odradek.core.wire.erasure import ObstacleKind
 
 
 class Obstacle(NamedTuple):
-    """What keeps this broker from vouching that erased records are gone."""
+    """What keeps this broker from reporting that the erased records are gone."""
 
     kind: ObstacleKind
     explanation: str
@@ -20,6 +20,6 @@ def working(explanation: str) -> Obstacle:
 
 
 def unreadable(first: Offset, end: Offset) -> Obstacle:
-    """Return the obstacle of a batch that must lose some of its records, and cannot be unpacked."""
+    """Return the obstacle for a batch that has some records to erase, but cannot be decoded."""
     explanation = f"cannot unpack the batch at the offsets {first} to {end - 1}, so all of it must be erased"
     return Obstacle(ObstacleKind.UNREADABLE, explanation)

@@ -16,4 +16,4 @@ class ErasureServices(ClusterServices, FeatureServices, Protocol):
     trash: Trash | None
 
     def open_cleaner(self) -> Cleaner:
-        """Return the log cleaner, which has the node's one worker."""
+        """Return the log cleaner. It has a single worker, which erasures share with compaction."""

@@ -1,11 +1,11 @@
-"""This module finds the files outside a log's segments in which a broker may have records of that log.
+"""This module finds the files outside a log's segments in which a broker may still have records of that log.
 
-| place | what ends it |
+| where | how the records go away |
 |---|---|
-| the trash | an operator, or the entry's time. It is never edited, because it may hold other histories. |
-| replaced and deleted segments | their removal, which then does not wait for `file.delete.delay.ms` |
-| the outputs of a pass in flight | the end of the pass |
-| the commit journal and its predecessors | a new journal, and the removal of the old ones |
+| the trash | The entry expires or is emptied. It is never edited, because it may hold other histories. |
+| replaced and deleted segments | They are removed without waiting for `file.delete.delay.ms`. |
+| the outputs of a running pass of the cleaner | The pass ends. |
+| the commit journal and its predecessors | A new journal begins, and the old ones are removed. |
 
 Invariant: a file counts until its removal is durable.
 """
@@ -41,14 +41,14 @@ def _trash_entries(broker: ErasureServices, partition: TopicPartition) -> Iterat
         if trash.entries[path].origin.log in ("", log_name(partition)):
             yield path
     yield from trash.old_journals.entries_that_may_hold(partition.topic_id)
-    # The files of early releases name their topic as it was called then, and not by its id.
+    # Early releases named these files after the topic's name at that time, not its id, so any topic may match.
     suffix = f"-{partition.partition}.log"
     yield from (path for path in trash.entries if path.startswith(SET_ASIDE_FOLDER) and path.endswith(suffix))
 
 
 class OlderFiles:
-    """The wait for the files of one partition that are older than this object. Create it when the log has no record of
-    the erasure, and the trash no entry of the partition."""
+    """Waits until the files that may have had a partition's records when this object was created are gone. Create it
+    once the log has no record of the erasure, and the trash has no entry of the partition."""
 
     def __init__(self, broker: ErasureServices, partition: TopicPartition, now: Now) -> None:
         self._broker = broker
@@ -57,6 +57,7 @@ class OlderFiles:
         self._created = now.mono
         committer = broker.store.committer
         self._first_clean_journal = committer.recorder.journal_id
+        """The id of the first journal that cannot have the records."""
         if committer.erasure.replace_if_it_has(self._name, now):
             self._first_clean_journal += 1
 

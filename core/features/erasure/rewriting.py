@@ -1,7 +1,7 @@
 """This module rewrites one segment without the records that are to be erased. It runs in the worker of the cleaner.
 
-Unlike compaction it decides nothing. It keeps superseded and aborted records and all markers, and a batch that loses
-every record keeps its header, from which replicas learn the producer's sequence.
+Unlike compaction, it keeps superseded records, aborted records and all transaction markers. A batch that loses every
+record keeps its header, from which replicas learn the producer's sequence number.
 
 Invariant: the output has the batches of the input, with the same offsets and epochs, and lacks only records that the
 job names.
@@ -27,8 +27,7 @@ from odradek.core.types import Buffer, FileName, Offset
 
 
 class ErasureJob(NamedTuple):
-    """The job of erasing records from one closed segment. The fields up to `bytes_per_second` are those of
-    `WorkerJob`."""
+    """The job of erasing records from one closed segment. `WorkerJob` documents the fields up to `bytes_per_second`."""
 
     name: str
     revision: int
@@ -58,7 +57,8 @@ def erase(job: ErasureJob, files: CleaningFiles) -> CleaningResult:
 
 def _rewritten(job: ErasureJob, files: CleaningFiles, eraser: BatchEraser) -> CleaningResult:
     [(file, summary)] = job.inputs
-    # A replica looks again after each restart, and a follower may have copied thinned batches. They write nothing.
+    # Read first, and write nothing if the records are gone already: a replica checks its segments again after each
+    # restart, and a follower may have copied batches that the leader had already rewritten.
     if all(eraser.thinned(header, batch) is None for header, batch in batches(files, job, file, summary)):
         return CleaningResult()
     outputs = Outputs(files, job)
@@ -72,7 +72,8 @@ def _rewritten(job: ErasureJob, files: CleaningFiles, eraser: BatchEraser) -> Cl
 
 
 class BatchEraser:
-    """Takes the records of an erasure out of batches, of a local segment or of an uploaded one (`RecordEraser`)."""
+    """Removes the records of an erasure from batches, which may be from a local segment or from an uploaded one. It
+    implements `RecordEraser`."""
 
     def __init__(self, ranges: Iterable[ErasedRange], purged_before: Offset, unpacked_bytes_max: int) -> None:
         self.purged_before = purged_before
@@ -84,7 +85,7 @@ class BatchEraser:
         self._offsets_by_epoch = {epoch: union(ranges) for epoch, ranges in by_epoch.items()}
         self.offsets = union(chain(self._purged, *self._offsets_by_epoch.values()))
         self.unreadable: dict[Offset, Offset] = {}
-        """The end of each batch, by its base offset, that must lose some of its records and cannot be unpacked."""
+        """The batches that have some records to erase, but cannot be decoded: the next offset by the base offset."""
 
     def _erased_offsets(self, header: Header) -> OffsetSet:
         offsets = self._offsets_by_epoch.get(header.leader_epoch, self._purged)
@@ -93,14 +94,16 @@ class BatchEraser:
         return between(offsets[first:end], header.base_offset, header.next_offset) if first < end else ()
 
     def thinned(self, header: Header, batch: memoryview) -> tuple[Buffer, int] | None:
-        """Return the batch without its erased records, and their number; None if it stays as it is."""
+        """Return the batch without its erased records, and how many those were; None if it stays as it is."""
         if header.is_control or not header.count or not (erased := self._erased_offsets(header)):
             return None
-        if erased == ((header.base_offset, header.next_offset),):  # This also works for an unreadable batch.
+        # A batch that is erased as a whole is not decoded, so this also works for an unreadable one.
+        if erased == ((header.base_offset, header.next_offset),):
             return thin.emptied(header, header.has_delete_horizon), header.count
         try:
             body = bytes(body_of(batch, header, decompressed_bytes_max=self._unpacked_bytes_max))
-            record_keys(body, header.count)  # `thin.thinned` needs a body that this has accepted.
+            # This call only validates the body, which `thin.thinned` requires.
+            record_keys(body, header.count)
             stays = _staying_records(header, body, erased)
         except Refused:
             self.unreadable[header.base_offset] = header.next_offset

@@ -16,7 +16,7 @@ from odradek.core.wire.erasure import AlterErasuresRequest, ErasureReport
 
 REQUEST_TIMEOUT_MS: Final = 10_000
 REPORT_LABEL: Final = "erasure"
-"""The subject of the label for the action `Report` of `specs/Erasure.tla`."""
+"""Labels each report, so that the simulator can compare it with the action `Report` of `specs/Erasure.tla`."""
 
 
 class Erasures(PartitionReviews[ErasureServices, ErasureWatch, ErasureReport]):
@@ -28,14 +28,14 @@ class Erasures(PartitionReviews[ErasureServices, ErasureWatch, ErasureReport]):
         self._waiting_for_worker: dict[TopicPartition, None] = {}
 
     def watch(self, partition: TopicPartition, now: Now) -> ErasureWatch:
-        """Return the state of a partition, and schedule its review."""
+        """Begin to watch a partition unless it is watched already, schedule its review, and return its watch."""
         if partition not in self.watches:
             self.watches[partition] = ErasureWatch(self._broker, partition, self.stamps)
         self._review_soon([partition], now)
         return self.watches[partition]
 
     def mark(self, partition: TopicPartition, log: Log, now: Now) -> None:
-        """Prepare the log of a replica that is about to get its role (see `ErasureWatch.mark`)."""
+        """Prepare the log of a replica that is about to become a leader or a follower (see `ErasureWatch.mark`)."""
         erasures = self._broker.metadata.image.erasures[partition]
         if erasures.is_pending or self.stamps.of(partition) < erasures.confirmed or partition in self.watches:
             self.watch(partition, now).mark(log)
@@ -68,8 +68,9 @@ class Erasures(PartitionReviews[ErasureServices, ErasureWatch, ErasureReport]):
         )
 
     def _take_worker(self, last: TopicPartition | None, now: Now, out: Out) -> None:
-        """Give the worker, whose pass over the partition `last` has ended, to the erasure that has waited longest.
-        Erasures go before compaction, because a person waits for them."""
+        """Give the cleaner's worker to the erasure that has waited longest. The cleaner calls this before its next
+        pass; `last` is the partition of its previous one. Erasures go before compaction, because a person waits for
+        them."""
         if last in self.watches:
             self._review_soon([last], now)
         for partition in list(self._waiting_for_worker):

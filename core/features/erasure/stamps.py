@@ -1,11 +1,12 @@
-"""This module stores up to which erasure of each partition this broker is known to have no erased record.
+"""This module stores a *stamp* for each partition: the leader epoch and the number of the last erasure whose records
+are known to be gone from this broker's log.
 
-The file is in the data directory, so a snapshot that brings records back also brings back a lower stamp. Its content
-is a row for each partition, followed by a CRC-32C:
+The file is in the data directory, so a disk snapshot that brings records back also brings back a lower stamp. Its
+content is a row for each partition, followed by a CRC-32C:
 
     topic id 16s | partition i32 | leader epoch i32 | number i64
 
-Invariant: a lost or damaged file lowers the stamps, which costs a copy of the logs and loses no record.
+Invariant: a lost or damaged file lowers the stamps, so the broker copies those logs again. It loses no record.
 """
 
 import struct
@@ -73,7 +74,8 @@ class Stamps:
         self._on_stored(list(written), now)
 
     def write_failed(self, ticket: int, why: str, now: Now, out: Out) -> None:
-        """Drop the stamps of a write on a full disk: the next review raises them again."""
+        """Drop the stamps of a failed write. After a full disk, the next review raises them again. Any other error is
+        fatal for the data directory."""
         self._writing = {}
         if why != "ENOSPC":
             self._broker.store.committer.die(f"{STAMPS_FILE}: {why}", out)

@@ -1,7 +1,8 @@
-"""This module takes the records of one pending erasure out of one replica's log, segment by segment.
+"""This module *thins* one replica's log: it removes the records of a pending erasure. Each segment takes one *pass*,
+which is a job for the log cleaner's worker.
 
-Nothing here is stored. After a restart or a truncation, the segments that overlap the erasure are read again, and are
-rewritten only if they still have such a record.
+The progress is kept only in memory. After a restart or a truncation, the segments that overlap the erasure are read
+again, and are rewritten only if they still have such a record.
 
 Invariant: a pass covers only a closed, synced segment below the high watermark, as a pass of compaction does.
 """
@@ -26,10 +27,11 @@ from odradek.core.types import MS, Instant, Now, Offset
 from odradek.core.wire.erasure import ObstacleKind
 
 REVIEW_MS: Final = 500
-"""The interval at which all watched partitions are reviewed. A change of its metadata has a partition reviewed at
-once."""
+"""The interval at which a broker reviews all partitions with an erasure, and takes their next steps. A partition whose
+metadata changes is reviewed at once."""
 RETRY_REVIEWS_MAX: Final = 120
-"""After a failed pass, the next waits for two reviews. That doubles with each failure, up to this number."""
+"""After a failed pass, the next one waits for two review intervals. The wait doubles with each failure, up to this many
+intervals."""
 
 ERASED: Final = "records erased from a segment"
 PASS_FAILED: Final = "the erasure of records from a segment failed, it is tried again"
@@ -46,7 +48,7 @@ NOT_COMPACTABLE: Final = Obstacle(
 
 
 class Thinning:
-    """The progress of one log towards one `PendingErasure`. It holds until the log is truncated or emptied."""
+    """The progress of one log towards one `PendingErasure`. It is valid until the log is truncated or emptied."""
 
     def __init__(self, broker: ErasureServices, log: Log, pending: PendingErasure) -> None:
         self._broker = broker
@@ -58,13 +60,14 @@ class Thinning:
         )
         """The erasure concerns no record from this offset on."""
         self._must_compact = pending.tombstone_offset >= 0
-        """A log that is compacted beyond the tombstone needs a pass too: only that shows its unreadable batches."""
+        """Whether compaction has yet to pass the tombstone. A log that is already compacted beyond it needs a pass too,
+        because only a pass finds the batches that cannot be decoded, and so may still have the key."""
         self._checked_end: Offset = 0
         """Passes have covered the segments before this offset."""
         self._wanted: tuple[Offset, OffsetSet] = (-1, ())
-        """The cached result of `_wanted_offsets`, after the end of the log for which it holds."""
+        """The cache of `_wanted_offsets`: the log end offset for which it is valid, capped at `end`, and the result."""
         self._purged_before: Offset | None = None
-        """What the passes erase whatever its epoch. It is fixed before the first of them."""
+        """The passes erase all records before this offset, whatever their epoch. It is set before the first pass."""
         self._pass_end: Offset | None = None
         """Where the input of the pass in flight ends."""
         self._unreadable: Obstacle | None = None
@@ -73,12 +76,12 @@ class Thinning:
         self._retry_at: Instant = 0
 
     def is_for(self, log: Log, pending: PendingErasure) -> bool:
-        """Return whether this is the progress of the present content of this log, towards these demands."""
+        """Return whether this progress is still valid: the log was not truncated, and the erasure is the same."""
         return log is self._log and log.generation == self._generation and pending is self._pending
 
     def advance(self, replica: Leader | Follower, awaited_end: Offset, now: Now, out: Out) -> Obstacle | None:
-        """Take the next step. Returns None when the log has no record of the erasure. `awaited_end` is where the log
-        must end before its active segment is closed, so that a follower that catches up makes no tiny segments."""
+        """Take the next step. Returns None when the log has no record of the erasure. The active segment is rolled only
+        when the log has reached `awaited_end`, so that a follower that is catching up makes no tiny segments."""
         log = self._log
         if self._pass_end is not None or not log.steady:
             return REWRITING
@@ -114,7 +117,8 @@ class Thinning:
         log, config, tombstone = self._log, self._log.config.compaction, self._pending.tombstone_offset
         if log.end <= tombstone:
             return Obstacle(ObstacleKind.BEHIND, f"has copied the log only up to offset {log.end}")
-        if config is None or not now.may_expire:  # The leader abandons the erasure; a pass needs a trusted clock.
+        # If the topic is no longer compacted, the leader abandons the erasure. A pass also needs a trusted clock.
+        if config is None or not now.may_expire:
             return working("waits until it can compact the log")
         if log.segment_of(min(max(tombstone, log.cleaned.end - 1), log.end - 1)) is log.active:
             log.roll(now, out)
@@ -138,7 +142,8 @@ class Thinning:
         """Return the offsets at which the log may have a record of the erasure, as far as its epochs show."""
         log, pending = self._log, self._pending
         if self._purged_before is None:
-            # Compaction ignores a tombstone before the log start, and so would keep the deleted values before that.
+            # Compaction ignores what lies before the log start. So if the tombstone or older values of its key are
+            # there, they are purged instead.
             self._purged_before = min(log.start, max(pending.purged_before, pending.tombstone_offset + 1))
         if self._wanted[0] != min(log.end, self.end):
             epochs = log.epochs
@@ -169,7 +174,7 @@ class Thinning:
         )
 
     def _ended(self, result: CleaningResult | None, failure: str, now: Now, out: Out) -> None:
-        """Handle the end of a pass. Without a result and a failure, the log has changed meanwhile."""
+        """Handle the end of a pass. If it has neither a result nor a failure, the log has changed meanwhile."""
         pass_end, self._pass_end = self._pass_end, None
         assert pass_end is not None
         if failure:
@@ -184,7 +189,8 @@ class Thinning:
         if result.first_unreadable is not None and result.first_unreadable[0] < self.end:
             self._unreadable = unreadable(*result.first_unreadable)
         if self._must_compact:
-            self._must_compact = result.clean_end <= self._pending.tombstone_offset  # The key map may have been full.
+            # A pass stops before the tombstone if its key map is full. Another one must follow then.
+            self._must_compact = result.clean_end <= self._pending.tombstone_offset
         else:
             self._checked_end = pass_end
             if result.removed:

@@ -1,7 +1,8 @@
 """This module has this broker's part in the erasures of one partition: what it must do next, and when it may report.
 
-Each review derives that from the metadata, the log and the stored stamp, so a restart forgets nothing. The conditions
-of a report are the guards of `Report` in `specs/Erasure.tla`.
+A report tells the controller that this broker has no copy of the records left. Each review derives the next step from
+the metadata, the log and the stored stamp (`stamps.py`), so a restart forgets nothing. The conditions of a report are
+the guards of `Report` in `specs/Erasure.tla`.
 """
 
 from typing import Final
@@ -31,7 +32,8 @@ OUTDATED: Final = Obstacle(ObstacleKind.RESTORED, "has a log from before an earl
 
 
 class ErasureWatch:
-    """The state of one partition on this broker, while it has a pending erasure or its stamp is too low."""
+    """The state of one partition on this broker, while it has a pending erasure, or while the broker's stamp is below
+    that of the last confirmed one."""
 
     def __init__(self, broker: ErasureServices, partition: TopicPartition, stamps: Stamps) -> None:
         self._broker = broker
@@ -41,15 +43,16 @@ class ErasureWatch:
         self.obstacle: Obstacle | None = working("has not begun")
         """The result of the last review."""
         self._examined: tuple[Log, ErasureStamp] | None = None
-        """The log that `mark` has last compared with a confirmed stamp."""
+        """The log and the confirmed stamp for which `mark` has last set `Log.missed_erasures`."""
         self._has_warned = False
         self._thinning: Thinning | None = None
         self._clean_state: tuple[object, ...] | None = None
-        """What must stay the same for `_remains` and `_bucket` to prove something."""
+        """The erasure's number and the log's state when the log was found clean. If they change, the log may have had
+        the records again, so `_remains` and `_bucket` begin anew."""
         self._remains: OlderFiles | None = None
         self._bucket: BucketErasure | None = None
         self._bucket_role: tuple[int, Leader | None] | None = None
-        """The leader epoch for which `_bucket` holds, and this broker's replica if that leads."""
+        """The leader epoch in which `_bucket` began, and this broker's replica if it was the leader."""
         self._eraser: BatchEraser | None = None
         """What the leader erases from uploaded segments."""
 
@@ -58,10 +61,12 @@ class ErasureWatch:
         return self._broker.metadata.image.erasures.get(self._partition, NO_ERASURES)
 
     def mark(self, log: Log) -> None:
-        """Mark in a replica's log whether it must be copied again, and whether it may be uploaded."""
+        """Set two flags of a replica's log: `missed_erasures` if it must be copied again, and `has_records_to_erase` if
+        it must not be uploaded yet."""
         erasures = self._erasures
         log.has_records_to_erase = erasures.is_pending
-        # A log that was empty has since got only thinned batches, although its stamp may not be stored yet.
+        # Each log is examined only once for a stamp. If it was empty then, it has since copied only batches without the
+        # erased records, although its stamp may not be stored yet.
         if self._stamps.of(self._partition) < erasures.confirmed and self._examined != (log, erasures.confirmed):
             self._examined = (log, erasures.confirmed)
             log.missed_erasures = log.size > 0
@@ -127,8 +132,9 @@ class ErasureWatch:
         )
 
     def _awaited_end(self, replica: Leader | Follower, state: PartitionImage) -> Offset:
-        """Return where the log must end before it can get no further record of the erasure. An unclean election may
-        have left the leader with fewer offsets than the erasure names."""
+        """Return the offset that a follower's log must reach before no fetch can bring it a record of the erasure; 0
+        for the leader. It is capped at the leader's reported end, because an unclean election may have left the leader
+        with fewer offsets than the erasure names."""
         assert self._thinning is not None
         if isinstance(replica, Leader):
             return 0
@@ -136,7 +142,8 @@ class ErasureWatch:
         return min(end, self._erasures.leader_end) if self._has_leader_reported(state) else end
 
     def _erase(self, replica: Leader | Follower | None, state: PartitionImage, now: Now, out: Out) -> Obstacle | None:
-        """Take the next step towards having no record of the pending erasure. Returns None if there is none."""
+        """Take the next step towards removing the pending erasure's records from this broker's files and from the
+        bucket. Returns None when they are gone."""
         broker, pending = self._broker, self._erasures.pending
         obstacle: Obstacle | None = None
         clean_state: tuple[object, ...] = (self._erasures.number,)
@@ -169,7 +176,8 @@ class ErasureWatch:
         leader = replica if isinstance(replica, Leader) else None
         if self._bucket_role != (state.leader_epoch, leader):
             self._forget_bucket()  # Another leader may have stored objects meanwhile.
-        # A leader without a store must not report for uploaded records. It waits, and says why.
+        # Without a bucket there is nothing to do, unless this broker leads a log with uploaded segments. It must not
+        # report then, so it goes on to get an obstacle that names the missing setting.
         if not broker.config.remote_storage_url and (leader is None or leader.log.tier is None):
             return None
         if self._bucket is None:
@@ -194,10 +202,11 @@ class ErasureWatch:
             self._bucket = self._eraser = None
 
     def _wait_for_turn(self, replica: Leader | Follower | None, state: PartitionImage) -> Obstacle | None:
-        """Return None if a broker that has no record of the erasure can get none either, and has stored its stamp."""
+        """Return what still keeps a broker from reporting, although it has no record of the erasure. The leader must
+        report first, no fetch may bring the records back, and the stamp must be stored."""
         if state.leader < 0 or not (isinstance(replica, Leader) or self._has_leader_reported(state)):
             return _waiting_for_leader(state)
-        # A response that the leader has sent before its pass may still be on its way.
+        # A fetch response that the leader sent before it erased the records may still be on its way.
         if replica is not None and replica.log.end < self._awaited_end(replica, state):
             return Obstacle(ObstacleKind.BEHIND, f"has copied the log only up to offset {replica.log.end}")
         if not self._stamps.raise_to(self._partition, ErasureStamp(state.leader_epoch, self._erasures.number)):

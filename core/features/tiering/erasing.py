@@ -1,9 +1,9 @@
 """This module has one broker's part in removing the records of an erasure from the bucket, and from its cache.
 
-It begins when the broker's own log has none of the records. The steps follow each other:
+It begins when the broker's own log has none of the records. The steps run in this order:
 
-1. The leader has the uploaded segments replaced by thinned ones (`uploading/rewrite.py`). The other brokers begin only
-   after its report, so their metadata has that tier too.
+1. The leader replaces the uploaded segments by copies without the records (`uploading/rewrite.py`). The other brokers
+   begin only after its report, so their metadata already lists these copies.
 2. The broker waits for its downloads in flight, and evicts the partition from its cache.
 3. It waits until its earlier puts can no longer take effect. A deposed leader may still be uploading the records.
 4. It waits until the bucket has no object that may have them (`backup/older_objects.py`).
@@ -11,7 +11,8 @@ It begins when the broker's own log has none of the records. The steps follow ea
 These are the last guards of `Report` in `specs/Erasure.tla`.
 
 Assumptions: a put takes effect within `tier_late_put_ms` of its failure, and a listing has all objects whose puts are
-done. An object that escapes these is garbage, so the janitor's next full scan removes it.
+done. If the store breaks these, no manifest lists the object that was missed, so the janitor's next full scan removes
+it.
 """
 
 from __future__ import annotations
@@ -40,7 +41,7 @@ PUTS_MAY_ARRIVE: Final = "waits until its earlier uploads can no longer reach th
 IN_BUCKET: Final = "waits until the older objects of the log are removed from the bucket"
 
 Step = Callable[[Now, Out], str]
-"""Returns what it waits for, and is then called again; or nothing, when it is done."""
+"""A step returns what it waits for, and is then called again later. It returns an empty string when it is done."""
 
 
 class ErasingServices(UploadServices, Protocol):
@@ -60,7 +61,8 @@ class TierErasure:
         self._eraser = eraser
         self._thinning: TierThinning | None = None
         self._last_stamp: WriterStamp | None = None
-        """The copies of a compacted log up to this stamp may have the records. Only the leader knows it."""
+        """Copies of a compacted log in the cluster's backup may have the records up to this stamp. Only the leader
+        knows it."""
         self._search: OlderObjects | None = None
         self._steps: deque[Step] = deque([self._begin])
 
@@ -81,11 +83,13 @@ class TierErasure:
             self._search.cancel()
 
     def _begin(self, now: Now, out: Out) -> str:
+        """Wait until tiering is ready, and then plan the other steps."""
         tiering, partition = self._tiering, self._partition
         broker, image = tiering.broker, tiering.broker.metadata.image
         if not broker.config.remote_storage_url:
             return NO_STORE
-        # The first check finds the cache of the previous process. A reconciliation may bring another tier.
+        # Tiering's first periodic check removes the files that the previous process has left in the cache. And until
+        # the metadata is reconciled with the bucket, the partition may still get another tier.
         if not tiering.has_started or not tiering.reconciler.is_settled(partition):
             return UNSETTLED
         was_tiered = partition in image.tiers or any(ended == partition for ended, _ in image.ended_tiers)
@@ -110,7 +114,8 @@ class TierErasure:
         led = self._tiering.led.get(self._partition)
         if tier is None:
             return ""
-        if led is None or tier.start < eraser.purged_before:  # A new start may not be committed yet.
+        # For a purge, the controller may not have committed the tier's new start offset yet.
+        if led is None or tier.start < eraser.purged_before:
             return REWRITING
         if led.thinning is not self._thinning or self._thinning is None or self._thinning.generation != tier.generation:
             led.thinning = self._thinning = TierThinning(eraser, tier.generation)

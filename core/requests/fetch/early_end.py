@@ -1,14 +1,14 @@
 """This module ends a consumer's wait for records early where the wait would hold up its client. It has two rules.
 
-A fetch ends when its client sends another request behind it. Responses leave in the order of their requests, so on
-Kafka that request waits for up to `fetch.max.wait.ms`. Consumers send one to look up offsets, to refresh metadata, and
-to close their fetch session. This rule covers ShareFetch too.
+A waiting fetch ends when its client sends another request on the same connection. Responses leave in the order of their
+requests, so on Kafka that request waits for up to `fetch.max.wait.ms`. Consumers send such requests to look up offsets,
+to refresh metadata, and to close their fetch session. This rule covers ShareFetch too.
 
 A new consumer that has just caught up waits only briefly, once. Its application often seeks at that moment, above all
-in a test. Java's consumer and librdkafka then send nothing, and wait for their fetch at the old position.
+in a test. Java's consumer and librdkafka then send nothing until their fetch at the old position has returned.
 
-Invariant: a fetch gets the response that it would get at its timeout, only sooner. A follower's fetch, a fetch that
-collects `min_bytes`, and a wait for anything but records keep their deadlines.
+Invariant: a fetch gets the response that it would get at its timeout, only sooner. A follower's fetch, a fetch with
+`min_bytes` above 1, and a wait for anything but records keep their deadlines.
 """
 
 from collections.abc import Mapping
@@ -25,7 +25,7 @@ WAIT_MS_MIN: Final = 10
 """A fetch still waits this long, so that a client that sends a request after each fetch does not spin."""
 
 NEW_CONSUMER_MS: Final = 10_000
-"""For how long a connection counts as that of a new consumer. Later ones send no more fetches than they do to Kafka."""
+"""For how long a connection counts as that of a new consumer. After that, the second rule causes no extra fetches."""
 FIRST_WAIT_MS: Final = 50
 """How long the fetch of a new consumer waits, unless its previous request was a fetch that waited too."""
 
@@ -52,7 +52,7 @@ def shorten_waits(parked: Mapping[Call, Parked], newest: Call, now: Now) -> None
 
 
 def begin_wait(call: Call[Any], now: Now) -> Instant:
-    """Record that a consumer's fetch begins to wait for records, and return until when it may."""
+    """Record that a consumer's fetch begins to wait for records, and return the deadline of that wait."""
     session = call.session
     wait_ms: int = call.body.max_wait_ms
     if session.calls and session.calls[-1] is not call and _may_end_early(call):
@@ -68,8 +68,8 @@ def begin_wait(call: Call[Any], now: Now) -> Instant:
 
 
 def _may_seek(call: Call[Any]) -> bool:
-    """Whether a fetch is that of an application's consumer. The libraries that need the rule send their names
-    (KIP-511)."""
+    """Whether a fetch comes from an application's consumer, which may be about to seek. The client libraries that need
+    the short wait all send their software name (KIP-511)."""
     session = call.session
     is_library = bool(session.software[0]) and not session.is_own_client
     return is_library and call.api_key == ApiKey.FETCH and _may_end_early(call)
@@ -84,7 +84,8 @@ def _early_end(call: Call, now: Now) -> Instant:
 
 
 def _is_next_fetch(call: Call[Any]) -> bool:
-    """Whether a request only fetches again. It ends no wait, or a client with two fetches in flight would spin."""
+    """Whether a request is just another fetch, and closes no fetch session. Such a request does not end a wait, because
+    a client with two fetches in flight would then spin."""
     body = call.body
     if call.api_key not in FETCH_KEYS:
         return False
@@ -92,4 +93,5 @@ def _is_next_fetch(call: Call[Any]) -> bool:
         return True
     if call.api_key == ApiKey.SHARE_FETCH:
         return bool(body.share_session_epoch != FINAL_EPOCH)
-    return bool(body.session_epoch != FINAL_EPOCH or not body.session_id)  # Without a session, each has that epoch.
+    # A fetch without a session always has the final epoch, and closes nothing.
+    return bool(body.session_epoch != FINAL_EPOCH or not body.session_id)

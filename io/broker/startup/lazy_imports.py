@@ -1,10 +1,11 @@
 """This module keeps trio from importing the parts of itself that a node never uses, above all OpenSSL.
 
 Python 3.15 defers the imports that a module lists in `__lazy_modules__` until their first use (PEP 810), and 3.14
-ignores that list. trio has none, so a finder gives it one. The fork server does without, because its forks share its
-memory.
+ignores that list. trio has none, so a finder gives it one. The fork server does not use this, because its forks share
+its memory anyway.
 
-Invariant: a node uses no name from a deferred import, so none is resolved while it runs, when it could stall or fail.
+Invariant: a node uses no name from a deferred import, so no such import happens while it runs. An import could stall or
+fail then.
 """
 
 import sys

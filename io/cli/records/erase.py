@@ -1,6 +1,7 @@
 """The command `odradek erase` removes single records from a cluster or from a backup.
 
-Invariant: with `--execute`, the exit code is 0 only if no copy is left there. The command never prints the key.
+Invariant: with `--execute`, the exit code is 0 only if the cluster or the backup has no copy left. The command never
+prints the key.
 """
 
 import argparse
@@ -129,7 +130,8 @@ def _matcher(args: argparse.Namespace, partitions: list[TopicPartition]) -> Matc
 
 
 def _limit_retries(args: argparse.Namespace) -> float:
-    """Return the time for the confirmation, and leave a single request the usual time."""
+    """Return `--timeout`, which is the time to wait for the confirmation. Lower `args.timeout` to the usual limit, so
+    that a single request is not retried for that long."""
     confirmation_s: float = args.timeout
     args.timeout = min(confirmation_s, PATIENCE_S)
     return confirmation_s
@@ -156,7 +158,8 @@ def _existing_partitions(connected: Client, texts: list[str]) -> list[TopicParti
     try:
         return partitions_named(connected, texts)
     except ClientError as error:
-        # That a topic does not exist would suggest that its records are gone.
+        # Saying only that the topic does not exist would suggest that its records are gone, but the trash may still
+        # have them.
         if error.code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION and (left := remains(connected, topic_names(texts), {})):
             raise Failed(f"{error}; but {'; '.join(left)}") from None
         raise
@@ -165,7 +168,8 @@ def _existing_partitions(connected: Client, texts: list[str]) -> list[TopicParti
 def _in_backup(args: argparse.Namespace) -> int:
     _limit_retries(args)
     home = args.backup
-    read_manifest(home)  # No lock is left in a directory that is no backup.
+    # Fail before the lock file is created if the directory is not a backup.
+    read_manifest(home)
     with exclusive(home) if args.execute else nullcontext():
         manifest = read_manifest(home)
         if absent := [name for name in topic_names(args.partitions) if name not in manifest.topics]:

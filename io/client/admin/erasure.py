@@ -38,7 +38,8 @@ class ErasureCounter(NamedTuple):
     number: int
     """The number of the latest erasure; 0 if there has been none."""
     confirmed: int
-    """The number of the latest confirmed erasure. Records that were read while it was lower may be erased ones."""
+    """The number of the latest confirmed erasure. Records that were read while it was lower may have been erased
+    since."""
 
 
 class Erasure(NamedTuple):
@@ -47,8 +48,8 @@ class Erasure(NamedTuple):
     counter: ErasureCounter
     """The partition's counter from before the records were read."""
     ranges: Collection[ErasedRange] = ()
-    """Offsets below the last stable offset, each with the leader epoch in the header of its batch. After adjacent ones
-    are joined, there may be `RANGES_MAX`. A compacted topic takes none."""
+    """Offsets below the last stable offset, each with the leader epoch in the header of its batch. At most `RANGES_MAX`
+    may remain after adjacent ones are joined. A compacted topic accepts none."""
     purges: bool = False
     """Whether to erase what is left of the records before the log start offset."""
     tombstone: tuple[int, int] | None = None
@@ -57,7 +58,7 @@ class Erasure(NamedTuple):
 
 
 class Obstacle(NamedTuple):
-    """Why one broker cannot vouch that the erased records of a partition are gone."""
+    """Why one broker cannot report yet that the erased records of a partition are gone."""
 
     node: int
     kind: str
@@ -69,10 +70,11 @@ class Obstacle(NamedTuple):
 
 
 class ErasureStatus(NamedTuple):
-    """The erasures of one partition, by the newest metadata that a broker has."""
+    """The erasures of one partition, according to the broker with the newest metadata."""
 
     counter: ErasureCounter
     abandoned: int
+    """The number of the last erasure that was given up; 0 if there is none."""
     is_pending: bool
     pending_ranges: int
     obstacles: list[Obstacle]
@@ -87,7 +89,7 @@ class ErasureStatus(NamedTuple):
 
     def is_abandoned(self, number: int) -> bool:
         """Whether the erasure will never be confirmed, because the log has gone back to before its tombstone or its
-        purge. Search again, and repeat the request."""
+        purge, or the topic is no longer compacted. Search again, and repeat the request."""
         return 0 < number <= self.abandoned
 
 
@@ -104,10 +106,11 @@ def erasure_counters(client: Client, topics: Iterable[str]) -> Results[TopicPart
 
 
 def erasure_marks(client: Client) -> dict[TopicPartition, str]:
-    """Return a text for each partition that has ever had an erasure. Records that are read after this call are still
-    unerased while the partition has the same mark, unless that is `PENDING_MARK`.
+    """Return a *mark* for each partition that has ever had an erasure: a string that changes with each further one. As
+    long as a later call returns the same mark, no record that was read in between has been erased. `PENDING_MARK` gives
+    no such guarantee.
 
-    Any broker can respond, because none of them confirms an erasure before it knows of it.
+    Any broker can respond, because an erasure is confirmed only after every broker has learned of it.
     """
 
     def describe() -> dict[TopicPartition, DescribedErasures]:

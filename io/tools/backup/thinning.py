@@ -1,6 +1,7 @@
 """This module removes records from the batches and the files of a backup, so that none of their bytes remain.
 
-Invariant: a record that stays keeps its offset. No file is changed in place, because other backups may link it.
+Invariant: a record that stays keeps its offset. No file is changed in place, because other backups may have hard links
+to it.
 """
 
 import hashlib
@@ -53,8 +54,8 @@ def _is_among(offset: int, spans: Sequence[range]) -> bool:
 
 
 def batch_before(partition: TopicPartition, batch: Buffer, end: int) -> Buffer | None:
-    """Return the part of a batch before the offset `end`, or None if it has no record there. Unlike a thinned batch, it
-    leaves the later offsets free for new records."""
+    """Return the part of a batch before the offset `end`, or None if it has no record there. Unlike `batch_without`, it
+    also lowers the batch's last offset, so that new records can have the offsets from `end` on."""
     kept = batch_without(partition, batch, [range(end, parse(batch).next_offset)])
     if kept is None:
         return None
@@ -86,7 +87,7 @@ def rewrite_without(
 
 
 def batches_in_file(file: Path) -> Iterator[bytes]:
-    """Yield the batches of a file whose checksum is right."""
+    """Yield the batches of a file. The caller must have verified its checksum."""
     with file.open("rb") as opened:
         while head := opened.read(HEADER_BYTES):
             yield head + opened.read(parse(head).size - HEADER_BYTES)

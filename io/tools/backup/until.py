@@ -3,7 +3,8 @@
 Each partition ends before its first record of that time or later. Producers choose the timestamps, so the records of
 one transaction may lie on both sides, and nothing in a backup says which batches belong to one transaction.
 
-Invariant: `doubts` is empty only if no transaction can be split, and no key can lack the value that it had then.
+Invariant: `doubts` is empty only if no transaction can be split, and no key can lack the value that it had at that
+time.
 """
 
 from collections.abc import Collection, Mapping
@@ -36,7 +37,8 @@ class PointInTime:
     raises `Failed` or `ClientError`."""
 
     def __init__(self, manifest: Manifest, logs: Mapping[TopicPartition, LogToPlace], until_ms: int) -> None:
-        # A record may be stamped earlier than its schema was registered, so the registry stays whole.
+        # A record's timestamp may be earlier than the registration of its schema, so the schema registry's topic is
+        # restored in full.
         splits = {at: _split(at, log, until_ms) for at, log in logs.items() if at.topic != REGISTRY_TOPIC}
         self.ends = {at: split.end for at, split in splits.items() if split.end is not None}
         """The new end of each log that loses records."""
@@ -44,7 +46,7 @@ class PointInTime:
         """A sentence for each way in which the restored state may be one that never existed."""
         if topics := _with_split_transactions(manifest, splits):
             self.doubts.append(f"--until may restore only a part of a transaction in {named('topic', topics)}")
-        # Compaction removes a value when its key gets a later one, which is then left out too.
+        # Compaction removes a value when its key gets a later one. If that one is too late, the key has neither.
         thinned = {
             at.topic
             for at, end in self.ends.items()
@@ -85,7 +87,8 @@ def _split(partition: TopicPartition, log: LogToPlace, until_ms: int) -> _Split:
 
 
 def _with_split_transactions(manifest: Manifest, splits: Mapping[TopicPartition, _Split]) -> Collection[str]:
-    """Return the topics with a transaction that may lose some of its records, or disagree with its offsets."""
+    """Return the topics with a transaction that may be restored only in part, or may disagree with the restored offsets
+    of a group."""
     kept = {producer for split in splits.values() for producer in split.kept_producers}
     dropped = {producer for split in splits.values() for producer in split.dropped_producers}
     suspects = kept & dropped
@@ -97,7 +100,8 @@ def _with_split_transactions(manifest: Manifest, splits: Mapping[TopicPartition,
     ]
     if consumed:  # A dropped transaction may have committed the offsets of records that stay.
         suspects |= dropped
-    # A kept transaction may have consumed a record that is dropped, but only one from before the time.
+    # A kept transaction may have consumed a record that is dropped. That record's timestamp would be before the chosen
+    # time.
     if any(split.drops_earlier_record and offset > (split.end or 0) for split, offset in consumed):
         suspects |= kept
     return sorted(

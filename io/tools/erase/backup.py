@@ -1,10 +1,11 @@
 """This module searches the files of a backup, and replaces those that have matches.
 
-Each topic has two folders in turn: the one that the manifest names, and a *spare*. An erasure fills the spare with new
-files and with links to the unchanged ones, replaces the manifest, and then removes what has become the spare.
+Each topic alternates between two folders: the one that the manifest names, and a *spare*. An erasure fills the spare
+with new files and with links to the unchanged ones, replaces the manifest, and then removes the old folder, which is
+now the spare.
 
-Invariant: the backup is complete at every moment, and no file is changed in place, because other backups may link it.
-Whatever an interrupted erasure has left is in a spare folder, which the next one removes.
+Invariant: the backup is complete at every moment, and no file is changed in place, because other backups may have hard
+links to it. Whatever an interrupted erasure has left is in a spare folder, which the next erasure removes.
 """
 
 import os
@@ -63,7 +64,7 @@ def exclusive(home: Path) -> Iterator[None]:
 
 class BackupErasure:
     """The erasure of the records that `matcher` chooses in these partitions of the backup in `home`, and of those
-    before the start of each log. Call `search`, and then perhaps `execute`.
+    before the start of each log. Call `search` for a preview, and then `execute` to erase.
 
     All methods raise `Failed`, `ClientError` and OSError.
     """
@@ -77,7 +78,7 @@ class BackupErasure:
         self.confirmed: set[TopicPartition] = set()
         """The partitions whose matches are all gone."""
         self.linked_elsewhere: list[Path] = []
-        """The files that were removed here, and that live on under other names."""
+        """The files that were removed here, but still exist elsewhere through hard links."""
         self._home = home
         self._manifest = manifest
         self._matcher = matcher
@@ -142,14 +143,14 @@ class BackupErasure:
         self.confirmed = set(self._logs)
 
     def _removed(self, partition: TopicPartition, file: Path, part: SavedPart) -> list[range]:
-        """Return the offsets that a file must lose, in order."""
+        """Return the offsets to remove from a file, in order: any before the start of the log, and the matches."""
         log = self._logs[partition]
         purged = [] if may_link(partition, file, log) else [range(log.start)]
         matches = [range(span.first, span.end) for span in self.found[partition].ranges]
         return [*purged, *(span for span in matches if span.start < part.end and part.start < span.stop)]
 
     def _fill_spare(self, name: str, removals: dict[Path, list[range]]) -> SavedTopic:
-        """Write a topic into its spare folder, and return its new description."""
+        """Write a topic into its spare folder, and return its new entry for the manifest."""
         topic = self._manifest.topics[name]
         spare = self._home / _spare_folder(topic)
         spare.mkdir()
@@ -191,6 +192,7 @@ def _rewritten(
         log = log._replace(largest=largest.size, codec=largest.compression)
     if part in log.parts:
         return log._replace(parts=tuple(thinned if other == part else other for other in log.parts))
+    # The file is not one of `parts`, so `log` itself has its size and checksum. An empty one is left out.
     if not thinned.bytes:
         new.unlink()
     return log._replace(bytes=thinned.bytes, sha256=thinned.sha256 if thinned.bytes else "")

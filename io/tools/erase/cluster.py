@@ -1,7 +1,7 @@
 """This module searches the logs of a cluster, has the brokers erase the matches, and waits for their confirmation.
 
 Invariant: `ClusterErasure.problems` is empty after `execute` only if every broker has confirmed every erasure of the
-searched partitions, also those that earlier runs have requested.
+searched partitions, including those that earlier runs have requested.
 """
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
@@ -37,7 +37,7 @@ PARTITION_WEIGHT_MIN = 10
 
 @dataclass
 class _Reader:
-    """The `LogReader` of one partition."""
+    """The position of the search in one partition. It implements `LogReader`."""
 
     partition: TopicPartition
     position: int
@@ -51,10 +51,10 @@ class _Reader:
 
 
 class ClusterErasure:
-    """The erasure of the records that `matcher` chooses in these partitions; without one, only of those before the
-    start of each log. Call `search`, and then perhaps `execute`.
+    """The erasure of the records that `matcher` chooses in these partitions. Without a matcher, only the bytes left
+    before the start of each log are erased. Call `search` for a preview, and then `execute` to erase.
 
-    All methods raise `Failed` and `ClientError`. The constructor does so for a topic that cannot be erased from.
+    All methods raise `Failed` and `ClientError`. The constructor does so if a topic does not allow an erasure.
     """
 
     def __init__(self, client: Client, partitions: Sequence[TopicPartition], matcher: Matcher | None) -> None:
@@ -64,19 +64,21 @@ class ClusterErasure:
         self.confirmed: set[TopicPartition] = set()
         """The partitions whose matches are all gone."""
         self.held_back: list[str] = []
-        """A sentence for each partition with matches behind an open transaction. `execute` makes them problems."""
+        """A sentence for each partition with matches behind an open transaction. `execute` adds them to `problems`."""
         self._client = client
         self._matcher = matcher
         self._topics = sorted({partition.topic for partition in partitions})
         self._compacted = self._check_topics()
-        # The counters precede the search, so that a broker refuses offsets that have come to mean other records.
+        # The counters are read before the search, so that a broker can refuse offsets that have since come to mean
+        # other records.
         counters = client.erasure_counters(self._topics)
         self._counters = self._available(Results({at: counters[at] for at in partitions}))
         self._stable_ends: dict[TopicPartition, int] = {}
         self._failed: set[TopicPartition] = set()
 
     def _check_topics(self) -> set[str]:
-        """Return the compacted topics. If their settings are hidden from this user, the brokers still refuse."""
+        """Raise `Failed` if a topic does not allow this erasure, and return the compacted topics. A topic whose
+        settings this user may not read is skipped, because the brokers make the same checks."""
         require_erasures(self._client)
         for name, topic in self._client.topics(self._topics).items():
             if topic.internal:
@@ -98,6 +100,7 @@ class ClusterErasure:
         return compacted
 
     def _available[T](self, results: Results[TopicPartition, T]) -> dict[TopicPartition, T]:
+        """Return the results that have succeeded, and note a problem for each other partition."""
         self.problems += [f"{at} was not searched: {error}" for at, error in results.errors.items()]
         return results.succeeded
 
@@ -137,7 +140,8 @@ class ClusterErasure:
         """Erase what `search` has found, and wait for at most `timeout_s` until that is confirmed."""
         deadline = monotonic() + timeout_s
         self.problems += self.held_back
-        # Retention may have passed matches before the search reached them, so the starts are read again.
+        # Retention may have deleted matches before the search reached them. Their bytes need a purge, so the start
+        # offsets are read again.
         starts = self._offsets(self.found, EARLIEST)
         remaining = {}
         for at, start in starts.items():
@@ -160,6 +164,7 @@ class ClusterErasure:
         self.confirmed = starts.keys() - unconfirmed.keys() - remaining.keys() - self._failed
 
     def _stable_ranges(self, partition: TopicPartition) -> list[ErasedRange]:
+        """Return the matches below the last stable offset. A compacted log has none: tombstones erase its matches."""
         found, end = self.found[partition], self._stable_ends.get(partition, 0)
         ranges = [] if found.is_compacted else found.ranges
         return [span._replace(end=min(span.end, end)) for span in ranges if span.first < end]
@@ -171,14 +176,15 @@ class ClusterErasure:
         return results.succeeded
 
     def _compactions(self, partitions: Sequence[TopicPartition]) -> dict[TopicPartition, Erasure]:
-        """Write the tombstones of these compacted logs, and return the erasures that have all replicas apply them."""
-        # A tombstone deletes its key at once. So an erasure that changes nothing first shows that the broker agrees.
+        """Write the tombstones of these compacted logs, and return the erasures that make all replicas compact them."""
+        # A tombstone deletes its key at once, even if the erasure is then refused. So a mere purge, which removes no
+        # readable record, first tests whether the broker accepts an erasure.
         trials = {at: Erasure(self._counters[at], purges=True) for at in partitions if self.found[at].keys}
         refused = trials.keys() - self._request(trials).keys()
         erasures = {}
         for at in partitions:
             found = self.found[at]
-            # Followers may still have the key's values where the leader has a gap.
+            # Followers may still have values of the key at offsets that the leader has compacted away.
             goals = [found.after_last_gap] if found.after_last_gap else []
             goals = [goal for goal in goals if goal[0] < self._stable_ends[at]]
             if at not in refused and at not in self._failed:
@@ -190,7 +196,8 @@ class ClusterErasure:
     def _tombstone(self, partition: TopicPartition, last: LastOfKey) -> tuple[int, int]:
         """Return the offset and the leader epoch of a tombstone for this key, and write it unless `last` is one."""
         headers = tuple(header for header in last.record.headers if header[0] == KEY_SCHEMA_HEADER)
-        # A transaction may have been aborted, and other headers may have personal data.
+        # An existing tombstone is not reused if its transaction may have been aborted, or if it has other headers than
+        # the key's schema id, which may hold personal data.
         if last.record.value is None and last.record.headers == headers and not last.header.is_transactional:
             return last.record.offset, last.header.leader_epoch
         deliveries: list[Delivery] = []
@@ -205,10 +212,12 @@ class ClusterErasure:
         return offset, parse(batches[0]).leader_epoch
 
     def _wait(self, numbers: Mapping[TopicPartition, int], deadline: float) -> dict[TopicPartition, ErasureStatus]:
+        """Wait until these erasures are settled or the deadline has passed, and say now and then what they wait for."""
         while numbers:
             pause_ends = min(monotonic() + REPEAT_S, deadline)
             statuses = self._client.wait_for_erasures(numbers, pause_ends - monotonic())
-            if not pause_ends <= monotonic() < deadline:  # They are settled, or the time is over.
+            # An early return means that each is confirmed, is abandoned, or waits for the trash to be emptied.
+            if not pause_ends <= monotonic() < deadline:
                 return statuses
             obstacles = sorted({obstacle for status in statuses.values() for obstacle in status.obstacles})
             notify("erasure", f"waiting for the confirmation: {listed(obstacles) or 'it is due'}")
@@ -250,7 +259,7 @@ def _take_round(
 def _why_unconfirmed(statuses: Mapping[TopicPartition, ErasureStatus]) -> Iterator[str]:
     by_reason: dict[str, list[TopicPartition]] = {}
     for at, status in statuses.items():
-        # Brokers that only wait for another would bury the one that needs the operator.
+        # Leave out the brokers that go on by themselves, so that the one that needs the operator stands out.
         obstacles = [obstacle for obstacle in status.obstacles if obstacle.kind != ObstacleKind.WORKING]
         if status.is_pending:
             reason = f"yet: {listed(obstacles or status.obstacles) or 'the brokers have not all reported'}"
@@ -264,8 +273,9 @@ def _why_unconfirmed(statuses: Mapping[TopicPartition, ErasureStatus]) -> Iterat
 
 
 def remains(client: Client, topics: Collection[str], statuses: Mapping[TopicPartition, ErasureStatus]) -> list[str]:
-    """Return a sentence for each place beside the logs that may have records of these topics: the trash, a log from a
-    snapshot, and a broker that cannot be asked. A search sees none of them, so they count whatever it has found."""
+    """Return a sentence for each place outside the searched logs that may have records of these topics: the trash, a
+    log restored from a disk snapshot, and a broker that does not respond. A search sees none of them, so they are
+    problems even if nothing has matched."""
     with missing.collecting():
         items = trash.items_of(trash.describe_trash(client))
         sentences = [str(part) for part in missing.noted() if part.impact is missing.Impact.ESSENTIAL]

@@ -1,9 +1,9 @@
 """This module decides which records are to be erased by a condition in SQL, on the columns of `odradek sql`.
 
-The columns are learned while the records are judged. If one that the condition uses appears or changes its type after
-the first records, the search is repeated.
+The columns and their types are inferred from the records while the search runs. If one that the condition uses appears
+or changes its type after the first records, the search is repeated.
 
-Invariant: the matches of the last search were all judged with the final columns.
+Invariant: the matches of the last search were all found with the final columns.
 """
 
 from collections.abc import Iterator, Sequence
@@ -30,7 +30,7 @@ BESIDE_THE_VALUE = {"_key", "_headers", "_partition", "_offset", "_timestamp"}
 
 
 class _RelevantProblems(Problems):
-    """The problems of a search, without those of values that the condition does not look into."""
+    """The problems of a search. A value that cannot be decoded counts only if the condition uses it."""
 
     def __init__(self, columns: set[str] | None) -> None:
         super().__init__(columns=columns)
@@ -58,7 +58,8 @@ class ConditionMatcher(Matcher):
         self._schemas = schemas
         self._tables: dict[str, TopicTable] = {}
         self._first_columns: dict[str, tuple[dict[str, Shape], Shape]] = {}
-        """For each topic, the `fields` and `watched` of its table when its first records were judged."""
+        """For each topic, the `fields` and `watched` of its `TopicTable` when its first records were tested. `restarts`
+        compares them with the final ones."""
         self._errors: dict[str, str] = {}
         """For each topic, why the condition could not be applied to some records."""
         self._problems = _RelevantProblems(self._wanted.columns)
@@ -100,7 +101,8 @@ class ConditionMatcher(Matcher):
         return [*errors, *self._problems.sentences(), *doubts]
 
     def _misread_fields(self, table: TopicTable) -> Iterator[str]:
-        """Yield a sentence for each field that the condition seems to test, and does not."""
+        """Yield a sentence for each field that the condition names but may not test as the user expects: its values
+        have mixed types, or its column has another name."""
         for path, shape in mixed_fields(table.fields):
             if shape in (JSON, MIXED_KINDS) and path.lower().rpartition(".")[2] in self._wanted.compared:
                 yield f"field {path} of {table.topic} has values of different types: compare its text, with ->> '$'"

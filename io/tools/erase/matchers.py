@@ -1,6 +1,6 @@
 """This module decides which records are to be erased, by their keys or by their offsets.
 
-Invariant: a record that may be a match, but cannot be judged, is counted in `Matcher.problems`.
+Invariant: a record that may be a match, but cannot be decoded, is counted in `Matcher.problems`.
 """
 
 import re
@@ -32,13 +32,14 @@ class Matcher(ABC):
     """The choice of the records to erase."""
 
     allows_compaction = False
-    """Whether this choice means the same on all replicas of a compacted log, which have different old values."""
+    """Whether this matcher may be used on a compacted topic. Its replicas have different old values, so only a key
+    chooses the same data on all of them."""
 
     @abstractmethod
     def find(self, partition: TopicPartition, batches: Sequence[Buffer], start: int) -> Iterator[Record]:
-        """Yield the matches from the offset `start` on, in order. Only a matcher that `allows_compaction` must give
-        them their content. Raises `ClientError` if a batch cannot be unpacked, and `Failed` if no search can succeed.
-        """
+        """Yield the matches from the offset `start` on, in order. They need only their offsets, unless the matcher
+        `allows_compaction`. Raises `ClientError` if a batch cannot be unpacked, and `Failed` if no search can
+        succeed."""
 
     def span(self, log: range) -> range:
         """Return the offsets of a log that must be read. Raises `Failed`."""
@@ -53,7 +54,7 @@ class Matcher(ABC):
         return True
 
     def restarts(self) -> bool:
-        """Call this after all batches. If it returns True, the matches are void, and the search must be repeated."""
+        """Call this after the last batch. If it returns True, discard the matches and repeat the search."""
         return False
 
     def problems(self) -> list[str]:
@@ -63,7 +64,7 @@ class Matcher(ABC):
 
 class KeyMatcher(Matcher):
     """The records whose key is `wanted`: as it is stored, or as a decoder shows it. The fields of a JSON object may
-    have any order, and a key of Kafka Streams matches in all its windows."""
+    have any order, and a windowed key of Kafka Streams matches in all its windows."""
 
     allows_compaction = True
 
@@ -80,6 +81,7 @@ class KeyMatcher(Matcher):
         compares_bytes = self._decoder == AUTO and not isinstance(self._value, dict)
         for piece in (piece for batch in batches for piece in in_pieces(partition, batch, start)):
             records = piece.records
+            # If all keys are plain text, comparing their bytes is enough, which is much faster than decoding each.
             are_plain = compares_bytes and _is_text(b"\n".join(filter(None, records.keys)))
             for index, (key, headers) in enumerate(zip(records.keys, records.headers, strict=True)):
                 schema_id = dict(headers).get(KEY_SCHEMA_HEADER) if headers else None
@@ -98,12 +100,13 @@ class KeyMatcher(Matcher):
         return self._undecoded.sentences()
 
     def _decodes_to_wanted(self, topic: str, key: bytes, schema_id: bytes | None) -> bool:
-        """Raises `Undecodable`."""
+        """Whether a key with other bytes is the wanted one once it is decoded. Raises `Undecodable`."""
         part = Part(topic, is_key=True, data=key, headers=[(KEY_SCHEMA_HEADER, schema_id)] if schema_id else ())
         decoded = Decoders(key=self._decoder).decode(part, self._by_schema)
         if decoded is not None:
             return self._is_wanted(decoded)
-        # Otherwise `--key 7` would find nothing among keys of Java's LongSerializer, and call that a success.
+        # A binary key that nothing decodes is a problem. Otherwise `--key 7` would find nothing among the keys of
+        # Java's LongSerializer, and report success.
         if self._decoder == AUTO and (schema_id or not _is_text(key)):
             raise Undecodable(NOT_TEXT)
         return isinstance(self._value, dict) and _json_or_text(key.decode(errors="replace")) == self._value

@@ -1,6 +1,7 @@
 """This module collects the records that a matcher finds in the batches of a cluster or of a backup.
 
-Invariant: each record that was not judged is named by a problem. The memory depends on `RANGES_MAX`, not on the logs.
+Invariant: `Search.problems` covers each record that could not be examined. Memory use depends on `RANGES_MAX`, not on
+the size of the logs.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -19,13 +20,14 @@ from odradek.io.tools.erase.matchers import Matcher
 from odradek.io.tools.values.losses import Losses, location
 
 RANGES_MAX = 1_000_000
-"""A search keeps this many runs of adjacent matches. Further ones need another run of the command."""
+"""A search keeps at most this many ranges of adjacent matches. Further ones need another run of the command."""
 
 Batches = Iterable[tuple[TopicPartition, Sequence[Buffer]]]
 
 
 class LastOfKey(NamedTuple):
-    """The last record that was found of one key of a compacted log, and the header of its batch."""
+    """The last record with one key in a compacted log. `header` may be that of an earlier batch, but has the same
+    leader epoch and transactional flag as the record's own."""
 
     record: Record
     header: Header
@@ -40,9 +42,10 @@ class Found:
     is_compacted: bool = False
     ranges: list[ErasedRange] = field(default_factory=list)
     keys: dict[bytes, LastOfKey] = field(default_factory=dict)
-    """In a compacted log, each form in which the wanted key is stored."""
+    """In a compacted log, the last record for each byte string under which the wanted key is stored."""
     after_last_gap: tuple[int, int] | None = None
-    """The last offset and the leader epoch of the first batch that ends after all offsets that have no record."""
+    """The last offset and the leader epoch of the last batch that lacks records, or that follows missing offsets. A
+    replica that compacts up to there also drops the old values that this log no longer has."""
     next_offset: int = 0
     """The offset after the last batch that was searched."""
 
@@ -100,7 +103,7 @@ class Search:
             self._judge(partition, headers[0], run)
 
     def _judge(self, partition: TopicPartition, header: Header, batches: Sequence[Buffer]) -> None:
-        """Search batches that have the leader epoch of `header`, and are all transactional or none."""
+        """Search batches that all have the leader epoch and the transactional flag of `header`."""
         found = self.found[partition]
         matches, keys = [], {}
         try:
@@ -109,6 +112,7 @@ class Search:
                 if found.is_compacted and record.key is not None:
                     keys[record.key] = LastOfKey(record, header)
         except ClientError:
+            # Search the batches one by one, to find out which of them cannot be unpacked.
             if len(batches) > 1:
                 for batch in batches:
                     self._judge(partition, parse(batch), [batch])

@@ -1,7 +1,11 @@
-"""This module decides every status of a group. The commands, the console and the monitor only show its verdicts.
+"""This module decides the status of a consumer group, in each partition and as a whole. The commands, the console and
+the lag monitor only show its verdicts.
 
-Invariant: OK needs evidence: the group reads something, its offset is within the log, and it is not falling behind. A
-stall needs evidence too. Without either, the verdict has no status. No rule has a threshold of lag.
+A *reading* is one poll of the cluster's offsets. A partition's `window` sums up its recent readings.
+
+Invariant: the status is OK only on evidence that the group reads something, that its offset is within the log, and that
+it is not falling behind. A stall needs evidence too. Without either, the status is unknown. No rule compares the lag
+with a threshold.
 """
 
 from odradek.core.base.commit_progress import Mover
@@ -12,22 +16,26 @@ from odradek.io.tools.lag.verdict import Status, Verdict
 from odradek.io.tools.lag.window import WINDOW, Trend
 
 CRASH_LOOP_VISITS = 2
-"""So many members in a row must have come and gone. One is an ordinary restart."""
+"""In a crash loop, at least this many members in a row have joined and left without moving the offset. A single one is
+an ordinary restart."""
 CRASH_LOOP_ENDS_MS = 15 * 60_000
 """A crash loop is over if no member has left for this long. Kubernetes waits at most five minutes for a restart."""
 
 FIRST_INTERVAL_MS = 60 * 60_000
-"""A new coordinator does not know how often a group commits. A member that fetches gets this long to show it."""
+"""A new coordinator does not know how often a group commits. So a member that keeps fetching has this long for its
+first commit, before it counts as stalled."""
 
 LONG_POLL_MS = 30_000
-"""A fetch at the end of a log may wait for this long."""
+"""A fetch at the end of a log may wait for this long, so its member need not send another one meanwhile."""
 FETCH_PAUSE_MS_MAX = FIRST_INTERVAL_MS // 2
-"""After this time without a fetch, a member does not fetch, however long the records had waited before."""
+"""A member whose last fetch is older than this has stopped fetching, however long the records have waited."""
 SILENCE_MS = 20_000
-"""By default, clients send a heartbeat every 3 or 5 s."""
+"""A member is silent after this time without a heartbeat. By default, clients send one every 3 or 5 s."""
 REPEATS_MIN = 2
-"""A single repeat may be the fetch that got the first record after a wait at the end of the log."""
+"""A member fetches in a loop if it has repeated one offset this often. A single repeat may be the fetch that got the
+first record after a wait at the end of the log."""
 REPEAT_ENDS_MS = 60_000
+"""Such a loop is over if the last fetch is older than this."""
 
 _WITHOUT_OWNER = {
     Ownership.REBALANCING: Verdict.REBALANCING,
@@ -61,7 +69,8 @@ def _of_whole_group(group: GroupLag) -> Verdict:
     if worst is not None:
         return worst.verdict
     if any(member.assigned for member in members):
-        # A client may have had its misspelt topic created automatically.
+        # The members have only empty partitions. If records arrive in a topic that the group has left, they may have
+        # subscribed to a misspelt name, for which the broker has created a topic automatically.
         if any(lag.has_new_records for lag in group.partitions.values()):
             return Verdict.UNUSED_TOPICS
         return Verdict.UNEXAMINED if group.unexamined else Verdict.KEEPS_UP
@@ -85,6 +94,8 @@ def _in_its_group(lag: PartitionLag, own: Verdict, group: GroupLag) -> Verdict:
 
 
 def _by_offsets(lag: PartitionLag) -> Verdict:
+    """Return the verdict from this partition alone. Records that were deleted unread, and an offset beyond the end of
+    the log, take precedence over progress."""
     by_progress = _by_progress(lag)
     if lag.lost and not lag.is_loss_over:
         if not (lag.is_loss_certain or by_progress.is_stuck):
@@ -101,10 +112,12 @@ def _by_progress(lag: PartitionLag) -> Verdict:
         return Verdict.IDLE_MEMBERS if lag.ownership is Ownership.IDLE_MEMBERS else Verdict.KEEPS_UP
     if _is_crash_loop(lag):
         return Verdict.CRASH_LOOP
+    # A stall needs `WINDOW` readings at one offset while records wait, and two of the usual commit intervals.
     if window.waiting < WINDOW or window.at_ms - window.waiting_since < 2 * lag.interval_ms:
         return _before_a_commit_is_due(lag)
     if window.steady < WINDOW or window.at_ms - window.steady_since < 2 * lag.interval_ms:
-        # A member that has just come gets its own time. But a restart is no progress, and so ends no stall.
+        # A new owner of the partition gets the same time again. But a restart is no progress, so an earlier stall
+        # continues.
         return Verdict.STILL_STUCK if lag.was_stalled else Verdict.TOO_EARLY
     return _WITHOUT_OWNER.get(lag.ownership) or _of_stuck_member(lag)
 
@@ -123,6 +136,7 @@ def _is_crash_loop(lag: PartitionLag) -> bool:
 
 
 def _before_a_commit_is_due(lag: PartitionLag) -> Verdict:
+    """Return the verdict while records wait, but not yet for long enough to call it a stall."""
     window = lag.window
     if window.has_gone_back:
         return Verdict.REWOUND
@@ -137,7 +151,7 @@ def _before_a_commit_is_due(lag: PartitionLag) -> Verdict:
 
 
 def _has_seen_progress(lag: PartitionLag) -> bool:
-    """Whether the last move of the position was that of a consumer which may still run."""
+    """Whether the offset was last moved by a consumer that may still be running, and not by a reset."""
     if not lag.ownership.is_attended:
         return lag.is_standalone
     if lag.committed and lag.progress.mover is not Mover.UNKNOWN:
@@ -146,26 +160,30 @@ def _has_seen_progress(lag: PartitionLag) -> bool:
 
 
 def _has_no_backlog(lag: PartitionLag) -> bool:
-    """Whether the first record that waits is so young that the last commit could hardly have covered it."""
+    """Whether the first unread record is too young to be a backlog: it arrived after the last commit, or at most one
+    commit interval or reading before it."""
     since_commit_ms = lag.window.at_ms - lag.progress.moved_at
     return lag.age.ms is not None and lag.age.ms <= since_commit_ms + max(lag.interval_ms, lag.reading_ms)
 
 
 def _of_stuck_member(lag: PartitionLag) -> Verdict:
-    """Say why the owner of a partition makes no progress, although that is overdue."""
+    """Return why the owner of a partition does not move its offset, although a commit is overdue."""
     window, fetching, progress = lag.window, lag.fetching, lag.progress
     is_silent = lag.silent_ms >= SILENCE_MS
     if not fetching.is_certain:
-        # A member may rightly begin at the end of the log, so only a record that has come since must be committed.
+        # The member's fetches are not known for certain. Without a committed offset it may rightly have begun at the
+        # end of the log, so it is stuck only if records have arrived since.
         must_commit = lag.committed or (lag.basis is Basis.FIRST_COMMIT and lag.has_new_records)
         return Verdict.SILENT if is_silent else Verdict.STUCK if must_commit else Verdict.FETCHES_UNKNOWN
 
     waited_ms = window.at_ms - window.waiting_since
     is_at_end = fetching.offset is not None and fetching.offset >= lag.end
-    # A library fetches ahead for a while after its application has hung, so the first half of the wait shows nothing.
+    # A client library keeps prefetching for a while after its application has hung. So a fetch in the first half of the
+    # wait proves nothing.
     pause_ms_max = min(waited_ms // 2, SILENCE_MS if is_silent else FETCH_PAUSE_MS_MAX)
     if fetching.age_ms is None or fetching.age_ms > max(pause_ms_max, is_at_end * LONG_POLL_MS):
         return Verdict.SILENT if is_silent else Verdict.DOES_NOT_FETCH
+    # The offset was committed before this coordinator took over, so the usual interval is unknown.
     is_inherited = progress.mover is Mover.UNKNOWN and lag.committed and not lag.interval_ms
     if (is_at_end or fetching.has_advanced) and is_inherited and waited_ms < FIRST_INTERVAL_MS:
         return Verdict.INTERVAL_UNKNOWN
@@ -177,6 +195,7 @@ def _of_stuck_member(lag: PartitionLag) -> Verdict:
 
 
 def _has_left_only_the_last_record(lag: PartitionLag) -> bool:
-    """Whether a member has committed the offset of the last record, when that record existed already."""
+    """Whether a member seems to commit the offset of the record that it has processed, instead of the next offset: only
+    the last record is left, and it existed at the time of the commit."""
     is_older_than_commit = lag.age.ms is not None and lag.window.at_ms - lag.age.ms <= lag.progress.moved_at
     return lag.progress.mover is Mover.MEMBER and lag.end == lag.progress.offset + 1 and is_older_than_commit

@@ -1,4 +1,5 @@
-"""This module compares the reports and the confirmations of erasures with the specification Erasure.
+"""This module compares the reports and the confirmations of erasures with `specs/Erasure.tla`. The variables of the
+specification get these values:
 
     pending, number, epoch, leader, confirmed   the metadata of the broker that reports
     log                  its log up to the last pending offset; a pending record is kept if a segment file has it
@@ -57,11 +58,12 @@ class ErasureTie(Tie):
     def __init__(self, evidence: Evidence) -> None:
         self._evidence = evidence
         self._reports: dict[tuple[TopicPartition, ErasureStamp], list[ComparedReport]] = {}
-        """They outlast the confirmation, because a broker with older metadata may repeat its report."""
+        """The compared reports. They are kept after the confirmation, because a broker with older metadata may repeat
+        its report."""
         self._applied = 0
         self._erasures: Mapping[TopicPartition, PartitionErasures] = {}
         self._incarnations: Mapping[NodeId, bytes] = {}
-        """These two are copies from the newest metadata."""
+        """This and `_erasures` are copies from the newest metadata that was checked."""
 
     def began(self, host: Host) -> None:
         """Do nothing: a report names its process."""
@@ -151,7 +153,8 @@ class ErasureTie(Tie):
 def _pending(erasures: PartitionErasures) -> set[tuple[int, int]]:
     """Return the position and the leader epoch of each pending record. The specification counts positions from 1."""
     records = {(offset + 1, epoch) for first, end, epoch in erasures.pending.ranges for offset in range(first, end)}
-    # It has no purges and no tombstones, but their reports follow the same rules. They name a record that no log has.
+    # The specification has no purges and no tombstones, but their reports follow the same rules. So such an erasure is
+    # represented by a record that no log has.
     return records or ({(0, NO_EPOCH)} if erasures.is_pending else set())
 
 

@@ -16,11 +16,12 @@ for stopping the processes and for the verdict, which take several seconds on a 
 
 
 class BudgetSpent(KeyboardInterrupt):
-    """An event loop lets a `KeyboardInterrupt` through, and no run takes one for a failure of its scenario."""
+    """The budget has run out. This is a `KeyboardInterrupt`, because an event loop lets that through, and no run
+    mistakes it for a failure of its scenario."""
 
 
 class Budget:
-    """A budget is real time, which counts from the creation of this object. Without a text, it never ends."""
+    """A limit on real time, which counts from the creation of this object. If `text` is None, there is no limit."""
 
     def __init__(self, text: str | None, is_real: bool) -> None:
         """Raises ValueError."""

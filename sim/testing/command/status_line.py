@@ -13,15 +13,16 @@ from odradek.sim.testing.running.search import Findings
 LINES_OF_A_ROUND: Final = 5
 SILENCE_S_MIN: Final = 30.0
 SILENCE_S_MAX: Final = 300.0
-"""The longest silence in a log doubles between these bounds. CI systems end a job that is silent for ten minutes."""
+"""The longest allowed silence in a log begins at the minimum, and doubles up to the maximum. CI systems end a job that
+is silent for ten minutes."""
 ERASE_LINE: Final = "\r\x1b[K"
 AIMED: Final = "aimed faults"
 RANDOM: Final = "random seeds"
 
 
 class StatusLine:
-    """On a terminal the status is one line, which is rewritten. A log gets it after each fifth of a round, and after a
-    long silence."""
+    """On a terminal, the status is one line that is rewritten. In a log, it is printed after each fifth of a round, and
+    after a long silence. A campaign has two rounds: the aimed faults, and then the random seeds."""
 
     def __init__(self, plan: Plan, budget: Budget) -> None:
         self._plan = plan

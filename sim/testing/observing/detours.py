@@ -1,7 +1,8 @@
 """This module follows a record through the topics in which it waits for another attempt, such as retry topics.
 
-A *detour* is the records that services have written in place of a record's effect in some target, to topics that the
-system reads again. Names do not matter. A topic is no detour if it is written beside the target, as one for audits is.
+A service that cannot write a record's effect to its *target*, such as a table, may pass the record on to a topic that
+the system reads again. The records written in this way are its *detour*. Topic names do not matter. A topic that is
+written in addition to the target, such as an audit topic, is no detour.
 """
 
 from typing import Final
@@ -44,8 +45,9 @@ def _passed_on(history: History, record: Followed, target: str) -> list[Followed
 
 
 def _repeats(send: Action, record: Followed) -> bool:
-    """Return whether a send has the value or an id of a record. A topic for retries often gets too few records for a
-    link. A plain number or word counts only under the name that it has in the record."""
+    """Return whether a send has the value or an id of a record. A retry topic often gets too few records for
+    `following.py` to link it to its source. An id that is a plain number or word counts only in a field with the same
+    name as in the record."""
     names = [field for field, word in record.fields.items() if isinstance(field, str) and word in record.identities]
     is_copy = send.written is not None and send.written.value == record.value and send.written.key in (None, record.key)
     if is_copy or any(send.fields.get(name) == record.fields[name] for name in names):
@@ -54,7 +56,8 @@ def _repeats(send: Action, record: Followed) -> bool:
 
 
 def _written_beside(history: History, topic: str, target: str) -> set[str]:
-    """Return the topics that have got a record of `topic` whose effect in `target` did not come through them."""
+    """Return the topics that are written in addition to `target`: a record of `topic` was passed on to them, but its
+    effect reached `target` without going through them."""
     writes = set(history.actions_on(target))
     events = history.events
     beside: set[str] = set()

@@ -1,11 +1,12 @@
 """This module searches the bucket for objects that may have the records of an erasure, until they are gone.
 
-Those are the earlier copies of a compacted log, the segments of a tier that has ended, and the garbage of a tier from
-which the records have been taken. `BackupWriter` and the janitor delete them. A tier that begins during the search has
-only thinned batches (`Log.has_records_to_erase`).
+Those are the earlier copies of a compacted log in the cluster's backup, the segments of a tier that has ended, and the
+segments that the current tier no longer lists. The search deletes nothing: it waits for `BackupWriter` and the janitor
+to do that. A tier that begins during the search cannot have the records, because no log is uploaded while it has them
+(`Log.has_records_to_erase`).
 
-Invariant: no such object has a name before `_ranges[0].after`. The search judges by the tier with which it began, so it
-does not wait for the segments that retention deletes meanwhile.
+Invariant: no such object has a name before `_ranges[0].after`. The search compares objects with the tier as it was at
+the beginning, so it does not wait for the removal of the segments that retention deletes meanwhile.
 """
 
 from __future__ import annotations
@@ -33,8 +34,8 @@ PAUSE_MS: Final = 5_000
 
 
 class OlderObjects:
-    """The search for one partition. Copies with a stamp above `last_stamp` are from the thinned log. Without a stamp,
-    copies are not searched."""
+    """The search for one partition. Backup copies with a stamp above `last_stamp` were made after the records had left
+    the log. If `last_stamp` is None, the backup is not searched."""
 
     def __init__(
         self,
@@ -51,7 +52,7 @@ class OlderObjects:
         self._tier = image.tiers.get(partition)
         self._pages = TierPages(DownloadQueue(broker, store_requests, 1), on_loss=None)
         self._ranges: deque[NameRange] = deque()
-        """What remains to be searched. Without an incarnation, the cluster has stored nothing."""
+        """The names that remain to be searched. A cluster without an incarnation has stored nothing in the bucket."""
         if image.incarnation:
             self._ranges.append(tiers_range(image.incarnation, partition))
         if image.incarnation and last_stamp is not None:
@@ -89,7 +90,8 @@ class OlderObjects:
         self.arrived(now, out)
 
     def arrived(self, now: Now, out: Out) -> None:
-        """Pass over the listed names, up to the first that may have the records."""
+        """Skip the listed names up to the first object that may have the records. This is also called when an awaited
+        download has arrived."""
         if self._is_cancelled:
             return
         try:
@@ -99,7 +101,8 @@ class OlderObjects:
             if not awaited.download.failure:
                 awaited.wait(self)
                 return
-            if awaited.download.broken:  # The janitor removes replaced manifests, and the pages of deleted segments.
+            # The janitor removes replaced manifests and the pages of deleted segments, so go on with the current tier.
+            if awaited.download.broken:
                 self._tier = self._broker.metadata.image.tiers.get(self._partition)
         if self._listed:
             self._next_at = now.mono + PAUSE_MS * MS
@@ -109,7 +112,8 @@ class OlderObjects:
         self._list(now, out)
 
     def _is_older(self, text: str) -> bool:
-        """Whether an object may have the records. Raises `Awaited`."""
+        """Whether the object with this name may have the records. Raises `Awaited` if a page of the manifest must be
+        downloaded first."""
         if (copy := backup_objects.parse_name(text)) is not None:
             return self._last_stamp is not None and copy.stamp <= self._last_stamp
         name, tier = names.parse_name(text), self._tier
@@ -118,7 +122,9 @@ class OlderObjects:
         current = self._broker.metadata.image.tiers.get(self._partition)
         if current is None or name.generation != current.generation:
             return True
+        # Such an object was uploaded for a later manifest than the search began with, so it has no erased record.
         if tier is None or name.generation != tier.generation or name.number > tier.number:
             return False
+        # Of the earlier objects, only those that the manifest lists are known to be clean.
         segment = self._pages.first(tier, max(name.offset, tier.start))
         return segment is None or segment.name(name.folder, name.kind) != text

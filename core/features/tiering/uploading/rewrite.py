@@ -1,12 +1,12 @@
-"""This module takes the records of an erasure out of a tier, one segment for each manifest.
+"""This module removes the records of an erasure from uploaded segments. Each new manifest replaces one segment.
 
 Objects never change. So a segment with such a record is copied, chunk by chunk, to objects with new names, and the next
-manifest lists the copy in its place. The janitor then removes the old objects. Only the chunks at the erasure's offsets
-are read to find these segments.
+manifest lists the copy in its place. The janitor then removes the old objects. To find these segments, only the chunks
+at the erasure's offsets are read.
 
-Invariant: a copy has the chunks and the batches of its original, and lacks only what the eraser takes. An erasure
-commits at least one manifest, even if it finds nothing. That makes garbage of all earlier uploads that were not
-committed, which may have the records too (`Rewrite` in `specs/Erasure.tla`).
+Invariant: a copy has the chunks and the batches of its original, and lacks only the erased records. An erasure commits
+at least one manifest, even if it finds nothing. Earlier uploads that were never committed may have the records too, and
+the new manifest turns them into garbage (`Rewrite` in `specs/Erasure.tla`).
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ ERASED: Final = "records erased from a copy of an uploaded segment"
 
 
 class TierThinning:
-    """The progress of one leader in taking the records of an erasure out of one generation of its tier. It begins when
+    """The progress of one leader in removing the records of an erasure from one generation of its tier. It begins when
     the leader's log has none of them, so later uploads have none either."""
 
     def __init__(self, eraser: RecordEraser, generation: int) -> None:
@@ -47,9 +47,10 @@ class TierThinning:
         """The committed tier has no record of the erasure before this offset."""
         self.is_complete = False
         self.lost_object = ""
-        """The name and the defect of the object at which the last rewrite has failed."""
+        """The name of the missing or damaged object at which the last rewrite has failed, and what is wrong with it."""
         self.proposed: tuple[Tier, Offset] | None = None
-        """The result of the last rewrite, and what `checked_end` becomes with its commit."""
+        """The tier that the last rewrite has proposed to the controller, and the value of `checked_end` once that is
+        committed."""
 
     def next_offset(self, checked_end: Offset, tier: Tier) -> Offset | None:
         """Return the first offset from `checked_end` on at which the tier may have a record of the erasure."""
@@ -59,7 +60,8 @@ class TierThinning:
         return offset if tier.manifest and offset < tier.end else None
 
     def follow(self, tier: Tier) -> None:
-        """Advance if the controller has committed the last rewrite. It drops a manifest that has no live records."""
+        """Advance if the controller has committed the last rewrite. An empty manifest name counts too, because the
+        controller drops a manifest whose records are all deleted."""
         if self.proposed is not None and tier.number >= self.proposed[0].number:
             (proposed, checked_end), self.proposed = self.proposed, None
             if tier.manifest in (proposed.manifest, ""):
@@ -68,7 +70,7 @@ class TierThinning:
 
 
 class ThinnedChunk:
-    """A downloaded chunk, and its batches as far as they have been thinned."""
+    """A downloaded chunk. `output` has the batches that were processed so far, without their erased records."""
 
     def __init__(self, data: bytes) -> None:
         self.data = data
@@ -80,7 +82,7 @@ class ThinnedChunk:
 
 
 class SegmentCopy:
-    """The thinned copy of an uploaded segment, as far as it has been made."""
+    """The unfinished copy of an uploaded segment, without the erased records."""
 
     def __init__(self, original: ManifestEntry, index: SegmentIndex, entry: ManifestEntry) -> None:
         self.original = original
@@ -89,9 +91,10 @@ class SegmentCopy:
         self.entry = entry
         self.chunks: list[ChunkEntry] = []
         self.part: list[bytes] = []
-        """The chunks of the part that is being filled."""
+        """The chunks for the next object. A segment is stored in several objects, its *parts*."""
         self.removed = 0
         self.lacks_producers = bool(index.producers)
+        """Whether the segment's producer snapshot has yet to be copied."""
 
 
 class SegmentRewrite(Upload):
@@ -103,13 +106,14 @@ class SegmentRewrite(Upload):
         self._thinning = thinning
         self._checked_end = thinning.checked_end
         queue = DownloadQueue(tiering.broker, tiering.store_requests, 1)
-        queue.throttle = tiering.throttle  # What is downloaded is put again.
+        # The upload throttle also limits these downloads, because their bytes are uploaded again.
+        queue.throttle = tiering.throttle
         self._downloads = Downloads(queue, tiering.checks.read_failed)
         self._downloaded: bytes | None = None
         self._chunk: ThinnedChunk | None = None
         self._copy: SegmentCopy | None = None
         self._root: list[ManifestEntry] | None = None
-        """The entries of the new manifest, once all its other objects are being put."""
+        """The entries of the new manifest. They are set once the puts of all objects that it lists have begun."""
 
     def _step(self, now: Now, out: Out) -> bool:
         copy = self._copy
@@ -135,7 +139,8 @@ class SegmentRewrite(Upload):
             if download.broken:
                 self._thinning.lost_object = f"{download.key[0]} ({download.failure})"
                 raise
-            awaited.wait(self)  # Also after a failure, which would otherwise cost the copy of a whole segment.
+            # Wait even after a failed download: giving up would mean copying the whole segment again.
+            awaited.wait(self)
             return False
         return True
 
@@ -212,7 +217,8 @@ class SegmentRewrite(Upload):
         return chunk
 
     def _get(self, key: ByteRange, chunk: ChunkEntry | None = None) -> bytes:
-        """Return a range of an object, which is checked if it is a `chunk`. Raises `Awaited` until it has arrived."""
+        """Return a byte range of an object, and verify it against `chunk` if that is given. Raises `Awaited` until the
+        bytes have arrived."""
 
         def take(download: ChunkDownload, data: Buffer, now: Now, out: Out) -> None:
             if chunk is not None:

@@ -1,4 +1,4 @@
-"""This module inserts the inputs that are rows of a table, as the application in front of an outbox's relay would.
+"""This module inserts those inputs of a test that are rows of a table, as an application writes to its outbox table.
 
 Invariant: a row is inserted at most once. So it must have its effects if its insert has succeeded, and otherwise all of
 them or none.
@@ -48,7 +48,8 @@ class Rows:
         table = self._test.tables[row.topic]
         partition, number = location = (row.topic, 0), row.number
         async with self._inserting:
-            # No event shows which rows a query returns. So a report follows a row from here, as a delivered record.
+            # No event shows which rows a query returns. So the row is recorded as if it were a delivered record, whose
+            # offset is its number, and reports follow it from here.
             batch = number.to_bytes(8) + bytes(build([Record(0, 0, None, row.value, ())]))[8:]
             offsets = {partition: range(number, number + 1)}
             self._observed.add(SOURCE, DELIVERY, f"inserted {located(*location)}", offsets, batches={partition: batch})

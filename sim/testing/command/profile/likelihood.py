@@ -1,4 +1,5 @@
-"""This module orders the aimed faults, so that a failure shows early, and a short budget is spent where bugs are."""
+"""This module orders the faults that are aimed at particular moments of a service, so that a failure shows early, and a
+short budget is spent where bugs are likeliest."""
 
 import re
 from collections import Counter
@@ -22,14 +23,15 @@ LIKELIEST_FIRST: Final = (
     (("kill", "stop", CALL_ERROR, CALL_REFUSED), ANY_MOMENT),
     ((CALL_NO_REPLY, CALL_SLOW, *SINGLE_FAILURES), ANY_MOMENT),
 )
-"""Kinds of faults with kinds of moments, roughly by how many of the bugs in `tests/sim/testing/verdict/table.py` they
-find. Bad input and outages follow these."""
+"""Pairs of kinds of faults and kinds of moments, roughly ordered by how many of the bugs in
+`tests/sim/testing/verdict/table.py` they find. Bad input and outages come last."""
 SERVICE: Final = re.compile(r" in ([\w.-]+)(?:,|$)")
 """How the name of a moment ends if there are several services."""
 
 
 def likeliest_first(cells: dict[int, Fault]) -> list[int]:
-    """Return the seeds of these cells. Among equally likely cells, the services take turns."""
+    """Return the seeds of these cells, the likeliest to find a bug first. A cell is one aimed fault. Among equally
+    likely cells, the services take turns."""
     turns: Counter[tuple[int, str]] = Counter()
     positions = {}
     for seed, cell in sorted(cells.items()):

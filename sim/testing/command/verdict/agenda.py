@@ -17,7 +17,8 @@ class Shard(NamedTuple):
 
 
 class Agenda(NamedTuple):
-    """A cell is one aimed fault, and is known by the seed of the run that has only this fault."""
+    """The planned cells of a campaign, and their state. A *cell* is one aimed fault, and is identified by the seed of
+    the run that has only this fault."""
 
     shard: Shard = Shard()
     planned: dict[int, str] = {}  # noqa: RUF012 - it is never changed
