@@ -152,10 +152,13 @@ class ClusterErasure:
         statuses = self._client.retry(lambda: self._client.erasure_statuses(self._topics))
         numbers = {at: statuses[at].counter.number for at in starts if statuses[at].is_pending}
         while True:
-            numbers |= self._request(_take_round(remaining, statuses))
+            taken = _take_round(remaining, statuses)
+            # Pending erasures in other partitions may fill a whole round, and this run does not wait for those.
+            is_blocked = not taken and not any(statuses[at].is_pending for at in numbers)
+            numbers |= self._request(taken)
             statuses |= self._wait(numbers, deadline)
             unconfirmed = {at: statuses[at] for at in numbers if not self._is_confirmed(at, statuses[at], numbers[at])}
-            if unconfirmed or not remaining:
+            if unconfirmed or is_blocked or not remaining:
                 break
         self.problems += _why_unconfirmed(unconfirmed)
         if remaining:

@@ -153,6 +153,20 @@ def test_more_ranges_than_the_cluster_takes_at_once_are_erased_in_rounds(lab, mo
     assert lab.ok("erase --status -o json").objects[0]["erasures"] == 3
 
 
+def test_a_run_ends_if_pending_erasures_of_other_partitions_fill_a_round(three, monkeypatch):
+    monkeypatch.setattr(cluster, "ROUND_RANGES_MAX", cluster.PARTITION_WEIGHT_MIN)
+    three.ok("topic create events -p 2")
+    for partition in range(2):
+        write_three(three, topic="events", partition=partition)
+    three.cluster.kill(3)
+    three.sleep(15)
+    assert three.run("erase events:0 --key alice --execute --timeout 3").code == 1
+
+    outcome = three.run("erase events:1 --key alice --execute --timeout 3")
+
+    assert (outcome.code, "events-1 have to wait" in outcome.err) == (1, True), outcome
+
+
 @pytest.mark.parametrize("choice", ["--purged", "--key alice"])
 def test_the_bytes_before_the_start_of_a_log_are_erased_unseen(lab, choice):
     write_three(lab)
