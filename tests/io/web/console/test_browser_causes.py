@@ -120,7 +120,7 @@ def test_a_group_that_has_jumped_over_deleted_records_warns_and_its_twin_keeps_u
     look(page, "past-loss", "1 in trouble")
     assert "keeps up" not in page.inner_text("main").lower()
     page.goto("./")
-    assert page.locator("#behind td.name").all_inner_texts() == ["overtaken"]
+    expect(page.locator("#behind td.name")).to_have_text(["overtaken"])
     page.goto("group?group=finished")
     expect(page.locator("#cause")).to_have_text("OK Keeps up.")
 

@@ -93,6 +93,7 @@ def test_a_mirror_refuses_a_filtered_source_and_copies_a_whole_one(odradek, team
             for name, value in config.items():
                 patch.setenv(f"ODRADEK_FROM_{name.upper().replace('.', '_')}", value)
             sides = ["--from", teams.broker.bootstrap_servers, "-b", new.bootstrap_servers]
+            sides += ["--topic", "shop.orders", "--group", "shop"]  # Hidden topics or groups would be refused first.
             refused = odradek("mirror", "run", *sides, "--from-registry", url, "--registry", registry.url)
         assert (refused.code, "hides subjects from this user" in refused.err) == (1, True)
         assert target.ask(dict, "GET", "/mode") == {"mode": "READWRITE"}
