@@ -138,7 +138,7 @@ TIERING_CANARIES: Final = (
           "features.tiering.reading.lookup", "wanted = self._found is None or self._target is None", "wanted = False"),
     _backed_up("TS9", "objects are removed that the newest backup names", "DescriptionWhole",
                "features.tiering.service",
-               "if self.backup_writer is None:", "if self.backup_writer is None or self._started:"),
+               "if self.backup_writer is None:", "if self.backup_writer is None or self.has_started:"),
     _written("TS10", "records leave the disk that were not read from the bucket", "DiscardedOnEvidence",
              "log.partition.retention", "gate.removable_until(log, expired, now)", "expired"),
     _endless("TS11", "a move of more partitions than slots never ends", Purpose.MOVE, backlog.MOVE, 3),
