@@ -147,7 +147,7 @@ class NotedCauses:
         if kind == NoteKind.READ_BEYOND_END and not numbers["offset"] > numbers["end"]:
             return "the log has reached that offset"
         if not note["host"]:
-            names = (note["group"].encode(), note["transactional_id"].encode())
+            names = _sent_texts(note, "group", "transactional_id")
             frames = (request.frame for requests in self._requests.values() for request in requests)
             is_used = not any(names) or any(all(name in frame for name in names) for frame in frames)
             return "" if is_used else "no request has named its subject"
@@ -162,7 +162,7 @@ class NotedCauses:
 
     def _sent_by(self, entry: Fields, keys: Sequence[ApiKey] | None) -> Iterator[ReceivedRequest]:
         """Yield the requests of these APIs (None: any) that have the client and all names of a note or writer."""
-        texts = [entry.get(name, "").encode() for name in ("client_id", "group", "instance_id", "transactional_id")]
+        texts = _sent_texts(entry, "client_id", "group", "instance_id", "transactional_id")
         topics = (entry["topic"].encode(), *self._topic_ids.get(entry["topic"], ()))
         for request in self._requests.get(entry["host"], ()):
             if (
@@ -172,6 +172,11 @@ class NotedCauses:
                 and any(topic in request.frame for topic in topics)
             ):
                 yield request
+
+
+def _sent_texts(entry: Fields, *names: str) -> list[bytes]:
+    """Return the bytes that a request must have had for these fields.  A note replaces those that are not UTF-8."""
+    return [part.encode() for name in names for part in entry.get(name, "").split("\N{REPLACEMENT CHARACTER}")]
 
 
 def _positions(request: ReceivedRequest) -> list[tuple[int, int]]:
