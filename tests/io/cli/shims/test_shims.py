@@ -247,7 +247,8 @@ def test_transactions_and_their_segment(kafka, at_broker, name, transact):
     assert [line.split()[3] for line in kafka("transactions list").lines if name in line] == ["Ongoing"]
     assert kafka(f"transactions describe --transactional-id {name}").lines[1].split()[-1] == f"{name}-0"
     assert kafka(f"transactions describe-producers {place}").lines[1].split()[-1] == "2"
-    assert len(kafka("transactions find-hanging --broker-id 0").lines) == 1
+    header, *hanging = kafka("transactions find-hanging --broker-id 0").lines  # Other tests share the broker.
+    assert (header.split()[0], [line for line in hanging if name in line]) == ("Topic", [])
     kafka(f"transactions abort {place} --start-offset 2", code=1)
     who = "--producer-id {} --producer-epoch {}".format(
         *kafka(f"transactions describe-producers {place}").lines[1].split()
