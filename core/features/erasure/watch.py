@@ -1,6 +1,6 @@
 """This module has this broker's part in the erasures of one partition: what it must do next, and when it may report.
 
-A report tells the controller that this broker has no copy of the records left. Each review derives the next step from
+A report states that this broker has no copy of the records left. Each review derives the next step from
 the metadata, the log and the stored stamp (`stamps.py`), so a restart forgets nothing. The conditions of a report are
 the guards of `Report` in `specs/Erasure.tla`.
 """

@@ -53,7 +53,7 @@ def exclusive(home: Path) -> Iterator[None]:
             lock(file.fileno())
         except BlockingIOError:
             raise busy from None
-        # The last holder may have removed this file after it was opened here, and then its lock keeps nobody out.
+        # The last holder may have removed this file after it was opened here, so that its lock has no effect.
         if not exists(path) or not os.path.samestat(os.fstat(file.fileno()), path.stat()):
             raise busy
         try:
