@@ -93,7 +93,9 @@ class View(NamedTuple):
         return "passed" if min(factors) == len(NODES) else "failed"
 
     def trash(self) -> Facts:
-        return [name for name in self.world.trash if self.may_describe(f"TOPIC {name}")]
+        """Without DESCRIBE on the cluster, the list has only the topics that the user could restore."""
+        needed = "DESCRIBE" if self.may_describe(CLUSTER) else "READ"  # No user is denied only DELETE.
+        return [name for name in self.world.trash if self.world.may(self.user, needed, f"TOPIC {name}")]
 
     # -- groups
 
