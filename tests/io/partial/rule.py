@@ -29,6 +29,7 @@ PAGE_MARKS = re.compile(r"Not allowed|not checked|no leader and were not read|ma
 CLAIM_OF_NOTHING = re.compile(
     r"^No (?!response|answer|events|broker with|.*may describe)\w+|none known|is empty", re.MULTILINE
 )
+UNCHECKED = re.compile(r"Not checked \((.*?)\)")
 READS_RECORDS = ("consume", "sql", "export", "backup", "/query")
 """These readings cannot be complete while an open transaction hides committed records."""
 
@@ -85,7 +86,7 @@ def problem_of(reading: Reading, view: View) -> str:
     is_right = required <= result.facts <= truth
     if not result.is_marked:
         problem = "" if is_right else "is wrong, and does not say so"
-    elif not view.world.has_obstacle(view.user) and not _has_excuse(reading, view, is_right):
+    elif not view.world.has_obstacle(view.user) and not _has_excuse(reading, view, result, is_right):
         problem = "is marked without a reason"
     elif not reading.is_sum and not result.facts <= truth:
         problem = "shows something false"
@@ -94,7 +95,13 @@ def problem_of(reading: Reading, view: View) -> str:
     return problem and f"`{reading.name}` {problem}: {dict(result.facts)}, for {dict(truth)}\n{result.text}"
 
 
-def _has_excuse(reading: Reading, view: View, is_right: bool) -> bool:
+def _has_excuse(reading: Reading, view: View, result: Result, is_right: bool) -> bool:
+    if reading.name in ("cluster check", "/check") and is_right and (unchecked := UNCHECKED.findall(result.text)):
+        # Without a registry, only its records show whether a topic has a schema.
+        logs_of = view.world.logs_of
+        return all(
+            name in view.topics and not any(log.readable for log in logs_of(name).values()) for name in unchecked
+        )
     if reading.name.startswith("/") and view.world.lab.line.round_trip_ms == SLOW_ROUND_TRIP_MS and is_right:
         return True  # A page waits only briefly for its remarks, such as the recent writers of a topic.
     logs = view.world.logs.values() if reading.name.startswith("backup") else dict(view.logs).values()

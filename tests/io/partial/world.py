@@ -76,6 +76,11 @@ class Log:
         return self.numbers(Fate.COMMITTED)
 
     @property
+    def readable(self) -> bool:
+        """Whether a consumer with read_committed gets a record."""
+        return any(fate is Fate.COMMITTED for fate, _ in self.entries[self.start : self.stable_end])
+
+    @property
     def hides_committed(self) -> bool:
         """Whether an open transaction hides records of others."""
         return any(fate is Fate.COMMITTED for fate, _ in self.entries[self.stable_end :])
