@@ -148,7 +148,10 @@ class Watched:
         if app.open_from is not None and app.processed_at > self.changed_at + SHORT_TICKS:
             return ANY_STATUS, None  # It has had a backlog before the transaction.
         if self.keeps_up:
-            return {OK} if may_read or app.unread or app.position == app.end else {OK, None}, set()
+            # Without Read, a commit that stops before a marker does not show that the group has caught up.
+            is_before_marker = not app.unread and app.position < app.end
+            may_be_unsure = is_before_marker or (app.traffic.ending and habits.speed < inf)
+            return {OK, None} if may_be_unsure and not may_read else {OK}, set()
         if self.reads:
             return {WARN, ERR}, None if app.passed_quiet_at > self.changed_at + SHORT_TICKS else {FALLS_BEHIND}
         if is_visible and habits.is_member:
