@@ -28,6 +28,7 @@ SESSION_MS = 86_400_000
 """A member that has died keeps its partitions, as a static one with a long session does."""
 RATE = 4
 """The records that a producer writes in a tick, on average."""
+ABORTED_RECORDS = 2
 CRASH_TICKS = 6
 QUIET_TICKS = 10
 
@@ -42,6 +43,12 @@ class Traffic(NamedTuple):
     """The ticks between two writes; 0 if it is silent."""
     ending: str = ""
     """With transactions: "commit", "abort" for a further one that is aborted, or "open" for one that never ends."""
+
+    @property
+    def offsets_per_tick(self) -> float:
+        """How fast the log grows, with its markers and aborted records."""
+        unreadable = {"commit": 1, "abort": 2 + ABORTED_RECORDS}.get(self.ending, 0)
+        return self.every and RATE + unreadable / self.every
 
 
 class Habits(NamedTuple):
@@ -127,7 +134,7 @@ class Application:
         if self.traffic.ending != "open":
             self._end_transaction(is_commit=True)
         if self.traffic.ending == "abort":
-            self._write_in_transaction(2)
+            self._write_in_transaction(ABORTED_RECORDS)
             self._end_transaction(is_commit=False)
 
     def _write_in_transaction(self, count: int) -> None:

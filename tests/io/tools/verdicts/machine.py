@@ -45,6 +45,8 @@ SETTLE_TICKS = 110
 SHORT_TICKS = 12
 CHECKED_TICKS = 6
 CRAWL_COMMITS = 4
+BACKLOG_RECORDS = 15 * RATE
+"""More records than wait between the rarest commits of a group that keeps up."""
 
 SETTINGS = {
     "group.initial.rebalance.delay.ms": "0",
@@ -80,6 +82,9 @@ class Watched:
         self.changed_at = 0
         self.is_blameless = True
         """Whether it has kept up, caught up or rested all its life."""
+        self.may_seem_slow = False
+        """Whether it began with a backlog, and markers and aborted records lengthen the log faster than it reads. Its
+        oldest unread record then gets older and its lag grows, although fewer records wait."""
         self.left_at_offset: int | None = None
         """The committed offset when the group turned to another topic, unless a member has come back since."""
         self.gauges: list[dict[str, float]] = []
@@ -108,7 +113,9 @@ class Watched:
             app.delete_unread()
         if event == "rewind" and app.stores_offsets:
             app.rewind()
-        self.is_blameless &= event != "loss" and (self.keeps_up or habits.state == world.RESTS)
+        self.may_seem_slow = app.unread > BACKLOG_RECORDS and habits.speed < traffic.offsets_per_tick
+        is_in_time = self.keeps_up and not self.may_seem_slow
+        self.is_blameless &= event != "loss" and (is_in_time or habits.state == world.RESTS)
         self.changed_at = app.tick
 
     @property
@@ -147,6 +154,8 @@ class Watched:
             return {ERR}, {STALLED} if habits.is_member and habits.state != world.CRASHES else None
         if app.open_from is not None and app.processed_at > self.changed_at + SHORT_TICKS:
             return ANY_STATUS, None  # It has had a backlog before the transaction.
+        if self.keeps_up and self.may_seem_slow:
+            return {OK, WARN, None}, None
         if self.keeps_up:
             # Without Read, a commit that stops before a marker does not show that the group has caught up.
             is_before_marker = not app.unread and app.position < app.end
