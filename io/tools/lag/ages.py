@@ -38,6 +38,8 @@ class Age(NamedTuple):
     """The first offset of an open transaction that keeps consumers with `read_committed` from the next record."""
     may_be_drained: bool = False
     """Whether the records could not be read, and what is left may be only markers and aborted records."""
+    offset: int = 0
+    """The offset of that record, if it was read. Markers and aborted records may lie between the group and it."""
 
     @property
     def ms(self) -> int | None:
@@ -87,7 +89,7 @@ class Ages:
             offset, timestamp, open_transaction = self._next[at]
             if timestamp is not None:
                 seconds = max(0, reading.at_ms - timestamp) / 1000 if timestamp >= 0 else None
-                self._ages[key] = Age(seconds, open_transaction=open_transaction)
+                self._ages[key] = Age(seconds, open_transaction=open_transaction, offset=offset)
             elif offset >= reading.ends[at.place]:
                 self._ages[key] = Age(0.0, drained=True)
             elif self._ages[key].drained:

@@ -112,12 +112,20 @@ class Window(NamedTuple):
     backlog: Backlog = NO_BACKLOG
 
     def seen(
-        self, offset: int, lag: int, at_ms: int, age_at_commit_ms: int | None, *, has_other_owner: bool = False
+        self,
+        offset: int,
+        lag: int,
+        at_ms: int,
+        age_at_commit_ms: int | None,
+        *,
+        first_unread: int = 0,
+        has_other_owner: bool = False,
     ) -> Window:
         """Return this history with one more reading, at which `lag` records waited at the position `offset`. The first
-        of them had the age `age_at_commit_ms` when the position moved there."""
+        of them had the age `age_at_commit_ms` when the position moved there, and the offset `first_unread`, if that is
+        known."""
         has_moved = not self.commits or self.commits[-1].offset != offset
-        window = self._moved(offset, lag, at_ms, age_at_commit_ms) if has_moved else self
+        window = self._moved(offset, lag, at_ms, age_at_commit_ms, first_unread) if has_moved else self
         is_steady = bool(self.readings) and not has_other_owner
         return window._replace(
             readings=min(WINDOW, self.readings + 1),
@@ -130,10 +138,11 @@ class Window(NamedTuple):
             backlog=window.backlog if lag else NO_BACKLOG,
         )
 
-    def _moved(self, offset: int, lag: int, at_ms: int, age_ms: int | None) -> Window:
+    def _moved(self, offset: int, lag: int, at_ms: int, age_ms: int | None, first_unread: int) -> Window:
         commit = Commit(offset, at_ms, lag, at_ms - self.waiting_since if self.waiting else 0)
         previous = self.commits[-1] if self.commits else commit
-        has_caught_up = offset >= previous.offset + previous.lag
+        # Most applications commit the offset after their last record, and so stop before a transaction's marker.
+        has_caught_up = max(offset, first_unread) >= previous.offset + previous.lag
         backlog = NO_BACKLOG if has_caught_up else self.backlog
         return self._replace(
             commits=(*self.commits[1 - WINDOW :], commit),
