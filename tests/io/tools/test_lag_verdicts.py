@@ -9,6 +9,7 @@ from odradek.io.client.admin.topics import grow_topic
 from odradek.io.client.fetcher import fetch_batches
 from odradek.io.client.member import GroupMember
 from odradek.io.tools.lag import burrow, reading
+from odradek.io.tools.lag.ages import Age
 from odradek.io.tools.lag.judge import CRASH_LOOP_ENDS_MS, FIRST_INTERVAL_MS
 from odradek.io.tools.lag.monitor import Monitor, judged
 from odradek.io.tools.lag.reading import Reading
@@ -25,14 +26,15 @@ MINUTE_MS = 60_000
 # By polling alone, as against Apache Kafka ----------------------------------------------------------------------------
 
 
-def polled(series):
+def polled(series, age_at=lambda offset: Age()):
     """The verdicts on readings, each of which is an offset, the end of the log, and the id of a member or None."""
     cluster, report, verdicts = Cluster("id", 1, {}, {"t": Topic("t", b"", False, (), 0)}), None, []
     for number, (offset, end, member) in enumerate(series):
         members = (Member(member, None, "app", "/host", (PARTITION,)),) if member else ()
         group = Group("g", "Stable" if member else "Empty", "", "", members)
         offsets = {"g": {PARTITION: offset}}
-        report = judged(report, Reading(number * READING_MS, cluster, {"g": group}, offsets, {}, {PARTITION: end}), {})
+        seen = Reading(number * READING_MS, cluster, {"g": group}, offsets, {}, {PARTITION: end})
+        report = judged(report, seen, {("g", PARTITION): age_at(offset)})
         verdicts.append(report.groups["g"].partitions[PARTITION].verdict)
     return verdicts
 
@@ -92,6 +94,13 @@ def test_the_verdict_by_polling_on(case):
     readings, expected = SERIES[case]
 
     assert polled(readings)[-1] is expected
+
+
+@pytest.mark.parametrize(("markers", "verdict"), [(1, Verdict.KEEPS_UP), (0, Verdict.FALLS_BEHIND)])
+def test_a_member_that_stops_before_the_marker_of_each_growing_burst_keeps_up(markers, verdict):
+    series = by("a", [(10 * n * n - 1, 10 * (n + 1) ** 2) for n in range(1, 20)])
+
+    assert polled(series, lambda offset: Age(offset=offset + markers))[-1] is verdict
 
 
 # With the nodes' facts ------------------------------------------------------------------------------------------------
