@@ -2,8 +2,7 @@
 
 import pytest
 
-from tests.sim.commands.disturbances import KINDS
-from tests.sim.commands.harness import SEEDS, run_seeds
+from tests.sim.commands.harness import SEEDS, possible_kinds, run_seeds
 from tests.sim.commands.table import ROWS
 
 
@@ -14,4 +13,4 @@ def test_a_command_survives_every_kind_of_disturbance(name):
 
     failures = [str(outcome) for outcome in outcomes if outcome.problem]
     assert not failures, "\n\n".join(failures)
-    assert {kind for outcome in outcomes for kind in outcome.struck} == set(KINDS)
+    assert {kind for outcome in outcomes for kind in outcome.struck} == possible_kinds(ROWS[name])

@@ -22,7 +22,7 @@ from odradek.io.base.errors import Failed
 from odradek.io.client import Client
 from odradek.io.client.errors import ClientError
 from odradek.sim.testing import World, simulate
-from tests.sim.commands.disturbances import KINDS, Disturbances
+from tests.sim.commands.disturbances import AT_REQUESTS, KINDS, Disturbances
 from tests.sim.commands.facts import Facts, cluster_facts, file_facts, require_equal, without
 from tests.sim.commands.processes import POLL_S, Action, Command, Step, Workstation
 from tests.sim.commands.row import SETTINGS, Row, commit, create_topic, may_read, produce
@@ -61,6 +61,12 @@ def run_seeds(row: type[Row], seeds: Iterable[int], *preparations: str) -> list[
     functions that change the product's code before the commands of the seeds run."""
     reference = _undisturbed(row)
     return [reference] if reference.problem else _simulate(row, seeds, reference, preparations)
+
+
+def possible_kinds(row: type[Row]) -> set[str]:
+    """The kinds of disturbance that can strike the command of a row, which may work only on files."""
+    has_requests = any(step.is_request for steps in _undisturbed(row).steps for step in steps)
+    return {kind for kind in KINDS if has_requests or kind not in AT_REQUESTS}
 
 
 @cache
