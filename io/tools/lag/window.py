@@ -46,17 +46,18 @@ class Backlog(NamedTuple):
         lags = self.lags[1 - BACKLOG_COMMITS_MAX :] + array("q", [lag])
         ages_ms = self.ages_ms[1 - BACKLOG_COMMITS_MAX :] + array("q", [-1 if age_ms is None else max(0, age_ms)])
         # A timestamp in the future has the age 0, which shows as little as none.
-        return Backlog(lags, ages_ms, _trend(lags, ages_ms if ages_ms[-1] and min(ages_ms) >= 0 else None, consumed))
+        known_ages_ms = ages_ms if ages_ms[-1] and min(ages_ms) >= 0 else None
+        return Backlog(lags, ages_ms, _trend(lags, known_ages_ms, consumed, self.trend))
 
 
 NO_BACKLOG = Backlog()
 
 
-def _trend(lags: Sequence[int], ages_ms: Sequence[int] | None, consumed: int) -> Trend:
+def _trend(lags: Sequence[int], ages_ms: Sequence[int] | None, consumed: int, previous: Trend) -> Trend:
     for size in BLOCK_SIZES:
         if len(lags) >= BLOCKS * size:
             never_shrinks = all(min(old) <= min(new) for old, new in pairwise(_blocks(lags, size)))
-            if never_shrinks and _rises(_blocks(ages_ms or lags, size)):
+            if never_shrinks and _rises(_blocks(ages_ms or lags, size), has_risen=previous is Trend.AGEING):
                 return Trend.AGEING
     recent = lags[-WINDOW:]
     rising = 1  # The number of the last commits through which the lag has not fallen.
@@ -76,10 +77,11 @@ def _blocks(values: Sequence[int], size: int) -> list[Sequence[int]]:
     return [values[at : at + size] for at in range(len(values) - BLOCKS * size, len(values), size)]
 
 
-def _rises(blocks: list[Sequence[int]]) -> bool:
+def _rises(blocks: list[Sequence[int]], *, has_risen: bool) -> bool:
     """Whether the values rise by more than they waver, and do so from each block to the next, unlike a single step."""
     floors = [min(block) for block in blocks]
-    least_step = (floors[-1] - floors[0]) / (3 * BLOCKS)
+    # Bursts make the steps uneven. If one small step ended a known trend, its alert would begin to wait again.
+    least_step = 0 if has_risen else (floors[-1] - floors[0]) / (3 * BLOCKS)
     return floors[-1] > max(blocks[0]) and all(new - old > least_step for old, new in pairwise(floors))
 
 

@@ -44,6 +44,7 @@ def by(member, readings):
 
 
 WORKING = by("a", [(n, 1000) for n in range(12)])
+UNEVEN_LAGS = (305, 311, 317, 323, 329, 314, 320, 326, 332, 338, 325, 334, 343, 351, 360, 347, 355)
 LONG = range(BACKLOG_COMMITS_MAX)
 
 SERIES = {
@@ -52,6 +53,10 @@ SERIES = {
     "a lag that grows": (by("a", [(50 * n, 100 * n + 1) for n in range(20)]), Verdict.FALLS_BEHIND),
     "a lag that grows in bursts": (
         by("a", [(90 * n, 500 * (n // 5 + 2)) for n in LONG]),
+        Verdict.FALLS_BEHIND,
+    ),
+    "a lag that keeps growing in uneven steps": (
+        by("a", [(12 * n, 12 * n + lag) for n, lag in enumerate(UNEVEN_LAGS)]),
         Verdict.FALLS_BEHIND,
     ),
     "a lag that is steady after a step": (
