@@ -82,9 +82,10 @@ class Watched:
         self.changed_at = 0
         self.is_blameless = True
         """Whether it has kept up, caught up or rested all its life."""
-        self.may_seem_slow = False
-        """Whether it began with a backlog, and markers and aborted records lengthen the log faster than it reads. Its
-        oldest unread record then gets older and its lag grows, although fewer records wait."""
+        self.lag_may_mislead = False
+        """Whether its backlog may have so many more or fewer markers and aborted records than the new writes, that the
+        lag can shrink while more records wait, or grow while fewer do."""
+        self._offsets_per_record_max = 1.0
         self.left_at_offset: int | None = None
         """The committed offset when the group turned to another topic, unless a member has come back since."""
         self.gauges: list[dict[str, float]] = []
@@ -113,8 +114,12 @@ class Watched:
             app.delete_unread()
         if event == "rewind" and app.stores_offsets:
             app.rewind()
-        self.may_seem_slow = app.unread > BACKLOG_RECORDS and habits.speed < traffic.offsets_per_tick
-        is_in_time = self.keeps_up and not self.may_seem_slow
+        growth = traffic.offsets_per_tick
+        may_seem_slow = RATE < habits.speed < growth
+        may_seem_fast = habits.speed < RATE and 0 < growth < habits.speed * self._offsets_per_record_max + 1
+        self.lag_may_mislead = app.unread > BACKLOG_RECORDS and (may_seem_slow or may_seem_fast)
+        self._offsets_per_record_max = max(self._offsets_per_record_max, growth / RATE)
+        is_in_time = self.keeps_up and not self.lag_may_mislead
         self.is_blameless &= event != "loss" and (is_in_time or habits.state == world.RESTS)
         self.changed_at = app.tick
 
@@ -154,7 +159,7 @@ class Watched:
             return {ERR}, {STALLED} if habits.is_member and habits.state != world.CRASHES else None
         if app.open_from is not None and app.processed_at > self.changed_at + SHORT_TICKS:
             return ANY_STATUS, None  # It has had a backlog before the transaction.
-        if self.keeps_up and self.may_seem_slow:
+        if self.reads and self.lag_may_mislead:
             return {OK, WARN, None}, None
         if self.keeps_up:
             # Without Read, a commit that stops before a marker does not show that the group has caught up.
