@@ -153,7 +153,7 @@ PAGES = [
     Printed("/", rf"{N} topics?, \d+ partition", lambda view: [len(view.topics)]),
     Printed("/cluster", r"^Broker (\d) ", always(*NODES)),
     Printed("/connections", r"^(node-\d) User:admin", lambda view: view.live_nodes("node-{}")),
-    Printed("/check", r"^replication-factor (failed|passed)", lambda view: [view.replication_verdict()], repeats=True),
+    Printed("/check", r"^replication-factor (failed|passed)", View.replication_verdict, repeats=True),
     *(Printed(f"/broker?id={node}", r"^node.id .* (\d)$", always(node)) for node in NODES),
     Printed("/users", r"^(\w+) SCRAM-SHA-256", always("carol")),
     Printed("/acls", r"^User:alice deny [a-z ]+? (\w\d|kafka-cluster) ", View.denials),

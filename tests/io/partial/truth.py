@@ -88,9 +88,13 @@ class View(NamedTuple):
         counts = {at: len(log.numbers(Fate.COMMITTED, Fate.OPEN, Fate.ABORTED)) for at, log in self.logs}
         return [(*at, count) for at, count in counts.items() if count]
 
-    def replication_verdict(self) -> str:
+    def replication_verdict(self) -> Facts:
+        """The check also fails once a voter of the metadata quorum has been away for a while."""
         factors = [self.world.coordinator_replicas, *(len(log.replicas) for _, log in self.all_logs)]
-        return "passed" if min(factors) == len(NODES) else "failed"
+        if min(factors) < len(NODES):
+            return ["failed"]
+        is_voter_away = any(fault is not Fault.CUT_FROM_CLIENTS for fault in self.world.faults.values())
+        return [Perhaps("passed"), Perhaps("failed")] if is_voter_away else ["passed"]
 
     def trash(self) -> Facts:
         """Without DESCRIBE on the cluster, the list has only the topics that the user could restore."""
