@@ -85,7 +85,8 @@ def kinds_named(faults: str | Iterable[str]) -> tuple[str, ...]:
 
 
 def draw(seed: int, kinds: tuple[str, ...], seconds: float) -> tuple[Fault, ...]:
-    """Draw the faults of a seed. Each kind is left out of some seeds, so that the others meet a quieter system."""
+    """Draw the faults of a seed. Each kind is left out of some seeds, so that the others meet a quieter system,
+    but no seed leaves out all."""
     faults: list[Fault] = []
     for name in kinds:
         rng, kind = stream(str(seed), "scenario", name), KINDS[name]
@@ -99,4 +100,6 @@ def draw(seed: int, kinds: tuple[str, ...], seconds: float) -> tuple[Fault, ...]
             at_ms, ms = between(rng, 0, int(seconds * 1000)), between(rng, *kind.ms)
             trigger = chosen(rng, TRIGGERS) if name in OF_SERVICES else ""
             faults.append(Fault(at_ms, name, rng.randrange(60), rng.randrange(60), ms, trigger, between(rng, 0, 10)))
+    if kinds and not faults:
+        return draw(seed, (chosen(stream(str(seed), "scenario"), kinds),), seconds)
     return tuple(sorted(faults))

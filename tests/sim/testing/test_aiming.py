@@ -84,3 +84,11 @@ def test_some_seeds_draw_an_outage_and_keep_their_other_faults():
     assert min(fault.ms for fault in outages) >= 30_000
     for seed, faults in enumerate(drawn):
         assert tuple(fault for fault in faults if fault.kind != OUTAGE) == draw(seed, without, 15)
+
+
+def test_every_seed_has_a_fault_of_the_chosen_kinds():
+    kinds = ("node-kill", "node-stop")
+
+    drawn = {frozenset(fault.kind for fault in draw(seed, kinds, 6)) for seed in range(50)}
+
+    assert drawn == {frozenset(kinds[:1]), frozenset(kinds[1:]), frozenset(kinds)}
