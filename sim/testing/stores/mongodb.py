@@ -22,13 +22,15 @@ JOURNAL_MS: Final = 500
 SETTINGS: Final = (
     "--nounixsocket",
     "--quiet",
+    "--initializerShuffleSeed=1",
     "--networkMessageCompressors=disabled",
     "--wiredTigerCacheSizeGB=0.25",
     "--wiredTigerEngineConfigString=log=(prealloc=false,file_max=1MB)",
     f"--journalCommitInterval={JOURNAL_MS}",
     "--setParameter=diagnosticDataCollectionEnabled=false",
 )
-"""The server preallocates no large files, and does little while it is idle."""
+"""The server preallocates no large files, and does little while it is idle. It shuffles the steps of its start, and
+would take the seed for that from the instruction `rdrand`, which not every processor lets the tracer hide."""
 OWN_DATABASES: Final = ("admin", "config", "local")
 DEFAULT_DATABASE: Final = "test"
 MESSAGE_HEADER: Final = struct.Struct("<4iIx")
